@@ -288,13 +288,12 @@ test-kubernetes: $(VENV)/.dev-stamp ## run the stories on a real Kubernetes in n
 ##@ Benchmarks
 
 .PHONY: bench
-bench: $(VENV)/.bench-stamp ## measure zetcd beside etcd on this machine, in ten minutes (WORKLOADS="put-100 get-100" ROUNDS=3)
+bench: $(VENV)/.bench-stamp ## measure latency against load beside etcd, in twenty minutes (SETUPS=three ROUNDS=1; WORKLOADS="put-100 get-100" for closed loops)
 	@$(PREFER_COMPILED)
-	$(if $(WORKLOADS),,$(COMPILED) $(BIN)/python -m bench native_encryption --disk)
-	$(COMPILED) exec $(BIN)/python -m bench short $(WORKLOADS) $(if $(ROUNDS),--rounds $(ROUNDS))
+	$(COMPILED) exec $(BIN)/python -m bench $(if $(WORKLOADS),short $(WORKLOADS),curve $(SETUPS)) $(if $(ROUNDS),--rounds $(ROUNDS))
 
 .PHONY: bench-sweep
-bench-sweep: $(VENV)/.bench-stamp ## measure what slow disks cost zetcd and etcd (takes about ten minutes)
+bench-sweep: $(VENV)/.bench-stamp ## measure what slow disks cost zetcd and etcd, in six minutes
 	@$(PREFER_COMPILED)
 	$(COMPILED) exec $(BIN)/python -m bench sweep
 

@@ -14,7 +14,7 @@ How it works
     round each time. What is printed is the median of the rounds, and ratios are formed within each
     round only: a machine is not the same from one minute to the next, and least of all a shared one.
 
-    Closed loops find the highest throughput. Open loops send at fixed times and count latency
+    The headline is the `curve` of latency against offered load. Its open loops send at random times and count latency
     from the time when a request was *due* (`schedule`), so that a server which stands still cannot hide it.
 
     `trust` says of each run why its figure should not be believed: the client was the limit, other
@@ -41,8 +41,8 @@ Worked example
     >>> latencies.percentile(0.5), latencies.percentile(0.99)
     (500, 992)
 
-    ``python -m bench run put-100 get-100 --rounds 3`` measures two workloads; `make bench` the short
-    selection; ``python -m bench sweep`` what slow disks cost.
+    ``python -m bench run put-100 get-100 --rounds 3`` measures two workloads; `make bench` the
+    curve; ``python -m bench sweep`` what slow disks cost.
 
 Not implemented
     Several machines, TLS, and users: everything runs on loopback, without authentication. The native

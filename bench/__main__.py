@@ -9,6 +9,7 @@ from datetime import UTC, datetime
 from pathlib import Path
 
 from bench import experiments
+from bench.curve import SETUPS, run_curve
 from bench.guard import ROOT, RUNS_DIR, Refused, clean, interruptible, only_one
 from bench.machine import name_of_machine
 from bench.report import write_report
@@ -21,10 +22,11 @@ from bench.workloads import WORKLOADS, chosen
 
 #: Ignored by git; `publish` copies what stays to bench/results.
 RESULTS_DIR = ROOT / "bench-results"
-#: What `make bench` may take on two cores, the report included.
+#: What the short selection may take on two cores, the report included.
 _SHORT_MINUTES = 9.0
 _SHORT_SECONDS = 2.5
 _SWEEP_SECONDS = 2.0
+_CURVE_SECONDS = 1.5
 _REPEATS = 5
 
 
@@ -82,6 +84,13 @@ def _run(arguments: argparse.Namespace) -> int:
     )
 
 
+def _curve(arguments: argparse.Namespace) -> int:
+    names = list(dict.fromkeys(arguments.names or SETUPS))
+    if unknown := [name for name in names if name not in SETUPS]:
+        raise ValueError(f"no such set-up: {', '.join(unknown)}; choose from {', '.join(SETUPS)}")
+    return _measure(arguments, "curve", lambda session, options: run_curve(session, names, options))
+
+
 def _sweep(arguments: argparse.Namespace) -> int:
     delays = tuple(int(each) for each in arguments.delays.split(","))
     plan = SweepPlan(delays, tuple(arguments.who.split(",")), arguments.clients, arguments.rate)
@@ -137,6 +146,10 @@ def parser() -> argparse.ArgumentParser:
     """Return the parser of the whole command line."""
     main = argparse.ArgumentParser(prog="python -m bench", description="zetcd beside etcd")
     commands = main.add_subparsers(dest="command", required=True)
+    curve = commands.add_parser("curve", help="latency against offered load, and the targets")
+    _common(curve, rounds=3, seconds=_CURVE_SECONDS, minutes=0.0)
+    curve.add_argument("names", nargs="*", metavar="SETUP", help=f"of {', '.join(SETUPS)}")
+    curve.set_defaults(run=_curve, warmup=0.3)
     short = commands.add_parser("short", help="the short selection, in ten minutes")
     _common(short, rounds=3, seconds=_SHORT_SECONDS, minutes=_SHORT_MINUTES)
     short.set_defaults(run=_run, warmup=0.5)
@@ -151,7 +164,7 @@ def parser() -> argparse.ArgumentParser:
             default=_REPEATS,
             help="measure this many disturbed rounds once more, if there is time",
         )
-    sweep = commands.add_parser("sweep", help="slow disks, in about ten minutes")
+    sweep = commands.add_parser("sweep", help="disks with up to a second of delay")
     _common(sweep, rounds=3, seconds=_SWEEP_SECONDS, minutes=0.0)
     sweep.add_argument("--delays", default=",".join(map(str, DELAYS_MS)), help="ms, by comma")
     sweep.add_argument(
@@ -175,7 +188,7 @@ def parser() -> argparse.ArgumentParser:
     publishing = commands.add_parser(
         "publish", help="write a run's results into README and performance.md"
     )
-    publishing.add_argument("directory", help="with short/ and sweep/, for example bench-results/…")
+    publishing.add_argument("directory", help="with curve/, sweep/ or short/: bench-results/…")
     publishing.set_defaults(run=_publish)
     commands.add_parser("list", help="workloads and scenarios").set_defaults(run=_list)
     cleaning = commands.add_parser("clean", help="remove what an earlier run left")

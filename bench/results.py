@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from typing import Any
+from typing import Any, NamedTuple
 
 import msgspec
 
@@ -139,6 +139,23 @@ class SweepPoint(msgspec.Struct, frozen=True):
         return int(sum(each.figures.get("leases_lost", 0) for each in reports))
 
 
+class CurvePoint(NamedTuple):
+    """One system at one offered rate, in one round."""
+
+    system: str
+    #: A key of `bench.curve.SETUPS`.
+    setup: str
+    round: int
+    kind: str = ""
+    rate: int = 0
+    p50_ms: float = 0.0
+    p99_ms: float = 0.0
+    failed: int = 0
+    #: CPU of all members.
+    cores: float = 0.0
+    is_disturbed: bool = False
+
+
 class ScenarioRun(msgspec.Struct, frozen=True):
     """Figures of a scenario of several steps on one system."""
 
@@ -162,6 +179,7 @@ class Session(msgspec.Struct):
     #: How members were started, and one spec of the load for each workload.
     commands: dict[str, str] = {}
     measurements: list[Measurement] = []
+    curve: list[CurvePoint] = []
     sweep: list[SweepPoint] = []
     scenarios: list[ScenarioRun] = []
     #: What did not go as planned.

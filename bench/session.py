@@ -24,6 +24,7 @@ from bench.peers.build import BuildFailed, BuildUnavailable, build_program
 from bench.repeats import Round, disturbed_rounds, repeat
 from bench.results import Measurement, Report, Session, Spec
 from bench.systems import Cluster, ClusterFailed, etcd_cluster, zetcd_cluster
+from bench.systems.cluster import MEMBERS
 from bench.systems.zetcd import ZetcdCluster, batches_between
 from bench.trust import disturbances_of, doubts_of, void_of
 from bench.workloads import Workload
@@ -73,12 +74,12 @@ def new_session(options: Options) -> Session:
     return session
 
 
-def start_cluster(system: str, options: Options) -> Cluster:
+def start_cluster(system: str, options: Options, members: int = MEMBERS) -> Cluster:
     """Return a cluster of fresh members; `with` starts it."""
     directory = Directory(system, options.runs_dir)
     if system == ETCD:
-        return etcd_cluster(build_program("etcd"), directory, options.base_port)
-    return zetcd_cluster(directory, options.base_port)
+        return etcd_cluster(build_program("etcd"), directory, options.base_port, members=members)
+    return zetcd_cluster(directory, options.base_port, members)
 
 
 @contextmanager

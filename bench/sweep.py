@@ -1,9 +1,9 @@
 """The sweep: what slow disks cost, on both systems alike.
 
-`SlowDisk` holds a thread before each fdatasync, as a slow disk would: etcd's log and its bbolt file, and zetcd's log.
+`SlowDisk` holds a thread before each sync, as a slow disk would: etcd's log and its bbolt file, and zetcd's log.
 
-First, rounds of workloads run on untouched clusters, and with a few milliseconds on all disks. Some of them also run
-with no delay, which shows what the instrument itself costs (`instrument_costs`).
+First, one client puts on untouched clusters, and on slowed ones with no delay.
+That shows what the instrument itself costs (`instrument_costs`).
 
 Then come the points of the plot. For each, a fresh cluster starts healthy, and the disks concerned become slow.
 Two loads run: closed loops for the throughput, and an open loop, at a rate that both systems can keep when healthy,
@@ -30,19 +30,14 @@ from bench.systems.zetcd import ZetcdCluster
 from bench.trust import doubts_of
 from bench.workloads import BY_NAME, SEED, Workload, delayed_name
 
-DELAYS_MS = (0, 1, 5, 10, 100, 500, 1000)
+DELAYS_MS = (0, 10, 100, 1000)
 #: Whose disks may be slow, and those of the published sweep.
 WHO = ("leader", "follower", "all")
 PUBLISHED_WHO = ("leader", "all")
 
 #: Each cluster of a round, with its workloads and their delays; None: the members are untouched.
-#: The first two begin alike, so that they differ in the instrument alone.
-_CLUSTERS = (
-    (("put-1", None), ("put-100", None), ("get-100", None)),
-    (("put-1", 0), ("put-100", 0), ("put-1", 1), ("put-1", 5)),
-    (("kubernetes-20", None),),
-    (("kubernetes-20", 1), ("kubernetes-20", 5)),
-)
+#: They differ in the instrument alone.
+_CLUSTERS = ((("put-1", None),), (("put-1", 0),))
 #: A rate that the instrument changes by more than this share is reported as distorted.
 _DISTORTION_MAX = 0.15
 #: A load is at least so many delays long: less would show only the first of them.
@@ -84,7 +79,7 @@ def sweep_workloads() -> list[Workload]:
             BY_NAME[name],
             name=delayed_name(name, delay_ms),
             group=delayed_name(*cluster[0]),
-            is_native=BY_NAME[name].is_native and delay_ms is None,
+            is_native=False,
             sync_delay_ms=delay_ms,
         )
         for cluster in _CLUSTERS
@@ -93,7 +88,7 @@ def sweep_workloads() -> list[Workload]:
 
 
 def run_sweep(session: Session, plan: SweepPlan, options: Options) -> None:
-    """Measure the workloads, check the instrument, and measure the points of the plot.
+    """Check the instrument, and measure the points of the plot.
 
     Raises:
         Refused: disks cannot be slowed down on this machine.

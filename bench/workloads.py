@@ -27,7 +27,7 @@ class Workload:
     settings: Spec = field(default_factory=dict)
     #: The native driver can do it too.
     is_native: bool = False
-    #: One of those that `make bench` runs.
+    #: One of the short selection.
     is_short: bool = False
     #: Seconds of a run whose length is not asked for, because it ends by itself; 0: as asked.
     seconds_max: float = 0.0
@@ -88,7 +88,7 @@ def _puts() -> list[Workload]:
             "put",
             "put",
             100,
-            "puts of 256 B, 500/s at fixed times",
+            "puts of 256 B, 500/s at random times",
             {"rate": 500.0},
             is_native=True,
             is_short=True,
@@ -132,7 +132,7 @@ WORKLOADS: tuple[Workload, ...] = (
         "read",
         "get",
         100,
-        "linearizable gets, 1,000/s at fixed times",
+        "linearizable gets, 1,000/s at random times",
         {**_READ, "rate": 1000.0},
         is_native=True,
     ),
@@ -161,7 +161,7 @@ WORKLOADS: tuple[Workload, ...] = (
         "read",
         "mixed",
         100,
-        "90 % gets and 10 % puts, 200/s at fixed times: what a quiet cluster's slowest requests take",
+        "90 % gets and 10 % puts, 200/s at random times: what a quiet cluster's slowest requests take",
         {**_READ, "keys": 10_000, "read_share": 0.9, "rate": 200.0},
         is_native=True,
     ),

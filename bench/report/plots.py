@@ -6,12 +6,15 @@ matplotlib is in the dependency group ``bench`` only; without it there are no pl
 from __future__ import annotations
 
 from collections.abc import Callable, Sequence
+from functools import partial
 from pathlib import Path
 from typing import TYPE_CHECKING
 
+from bench.curve import LIMIT_MS, SETUPS
 from bench.histogram import Histogram
+from bench.report.curve import KINDS, SYSTEMS, compare, curves_of, figure_at
 from bench.report.tables import NAMES
-from bench.results import Session, SweepPoint
+from bench.results import CurvePoint, Session, SweepPoint
 from bench.summary import Line, lines_of
 
 if TYPE_CHECKING:
@@ -53,6 +56,8 @@ def write_plots(session: Session, directory: Path) -> dict[str, Path]:
             "latency",
             _bars(lines, "median latency, ms", lambda line: line.latency_ms["p50"] or 0.0),
         )
+    if curves_of(session.curve):
+        drawn["Latency against load"] = ("curve", _latency_curves(session.curve))
     if session.sweep:
         drawn["Slow disks"] = ("slow-disk", _sweep(session.sweep))
     return {title: _write(figure, directory / name) for title, (name, figure) in drawn.items()}
@@ -88,6 +93,41 @@ def _bars(lines: Sequence[Line], label: str, value: Callable[[Line], float]) -> 
     axes.grid(axis="y", alpha=0.3)
     axes.legend()
     return figure
+
+
+def _latency_curves(points: Sequence[CurvePoint]) -> Figure:
+    """Draw a plot for each set-up and kind of call, three in a row."""
+    from matplotlib.figure import Figure  # noqa: PLC0415
+
+    curves = curves_of(points)
+    kinds = list(KINDS)
+    # A row for each healthy set-up; then a row for each kind on slow disks.
+    keys = sorted(curves, key=lambda key: kinds.index(key[1]) if SETUPS[key[0]].delay_ms else -1)
+    rows = -(-len(keys) // 3)
+    figure = Figure(figsize=(10, 2.2 * rows + 0.7), layout="constrained")
+    for place, (setup, kind) in enumerate(keys, 1):
+        axes = figure.add_subplot(rows, 3, place, xscale="log", yscale="log", ylim=(0.2, 200))
+        axes.set_title(f"{KINDS[kind]}, {SETUPS[setup].title}", fontsize=9)
+        _latency_curve(axes, curves[setup, kind])
+    figure.supxlabel(f"calls offered a second; the grey line is {LIMIT_MS:.0f} ms", fontsize=9)
+    figure.supylabel("latency, ms", fontsize=9)
+    figure.legend(*figure.axes[0].get_legend_handles_labels(), loc="outside upper center", ncols=4)
+    return figure
+
+
+def _latency_curve(axes: Axes, points: Sequence[CurvePoint]) -> None:
+    rates = sorted({point.rate for point in points})
+    for field, style, name in (("p50_ms", ".-", "median"), ("p99_ms", ".:", "99th percentile")):
+        found = [compare(points, partial(figure_at, rate, field)) for rate in rates]
+        for system in SYSTEMS:
+            values = [getattr(each, system) for each in found]
+            axes.plot(rates, values, style, color=COLOURS[system], label=f"{system}, {name}")
+    axes.axhline(LIMIT_MS, color="grey", linewidth=0.8)
+    axes.minorticks_off()
+    axes.set_xticks([each for each in (100, 300, 1000, 3000, 10_000, 30_000) if each <= rates[-1]])
+    for axis in (axes.xaxis, axes.yaxis):
+        axis.set_major_formatter("{x:,.0f}")
+    axes.grid(alpha=0.3)
 
 
 def _sweep(points: Sequence[SweepPoint]) -> Figure:

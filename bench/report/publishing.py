@@ -1,40 +1,37 @@
 """Publishes a run: keeps its small files in git, and writes its tables and plot into the documents.
 
 ``<!-- bench: begin -->`` and ``<!-- bench: end -->`` stand in docs/performance.md, which has all tables, and in
-README.md, which has the plot of the sweep and four of its workloads.
+README.md, which has the curve, and the result of the sweep in words.
 The text between them comes from the summaries in ``bench/results``.
 """
 
 from __future__ import annotations
 
 import shutil
+from collections import Counter
 from collections.abc import Sequence
 from itertools import takewhile
 from pathlib import Path
 
 import msgspec
 
+from bench.report.curve import curve_tables
 from bench.report.tables import NAMES, NOTHING, instrument_table, number, ratio
-from bench.results import Session, SweepPoint
+from bench.results import CurvePoint, Session, SweepPoint
 from bench.summary import Line, lines_of
-from bench.workloads import delayed_name
 
 BEGIN = "<!-- bench: begin -->"
 END = "<!-- bench: end -->"
 SUMMARY = "summary.json"
 _PUBLISHED = "bench/results"
-_PLOT = "slow-disk.svg"
+#: The plot of a part, and its description.
+_PLOTS = {
+    "curve": ("curve.svg", "Latency against offered load, for zetcd and etcd"),
+    "sweep": ("slow-disk.svg", "Throughput, latency and elections while disks become slow"),
+}
 #: Marks a line with a result that may be wrong.
 _DOUBTED = "\\*"
-_DELAYED = "In a line with `+5ms`, each fdatasync of all members takes 5 ms longer."
 _WHOSE = {"leader": "the leader's", "follower": "one follower's", "all": "every member's"}
-#: The workloads of the headline, in plain words: two that zetcd loses, and two that it wins.
-HEADLINE = {
-    "put-1": "one client puts",
-    "put-1+5ms": "one client puts, and each sync takes 5 ms longer",
-    "put-100": "100 clients put",
-    "get-100": "100 clients get",
-}
 
 
 class Summary(msgspec.Struct, frozen=True):
@@ -46,18 +43,35 @@ class Summary(msgspec.Struct, frozen=True):
     workloads: list[str]
     sweep: list[str]
     instrument: list[str] = []
+    curve: list[str] = []
 
 
 def summary_of(session: Session) -> Summary:
     """Return the summary of a run."""
-    # The runs without a delay are only there to check the instrument.
-    lines = [each for each in lines_of(session) if not each.workload.endswith(delayed_name("", 0))]
+    lines = lines_of(session)
     return Summary(
         made_with(session),
         workload_table(lines).splitlines() if lines else [],
         sweep_tables(session.sweep).splitlines(),
         _instrument(session),
+        _curve(session.curve).splitlines(),
     )
+
+
+def _curve(points: Sequence[CurvePoint]) -> str:
+    blocks = []
+    for table in curve_tables(points)[1:]:
+        rules = [
+            "---" if each in ("set-up", "calls", "target") else "--:" for each in table.columns
+        ]
+        rows = [f"| {' | '.join(row)} |" for row in (table.columns, rules, *table.rows)]
+        blocks += [f"{table.title}:", "\n".join(rows)]
+    if disturbed := sum(each.is_disturbed for each in points):
+        blocks.append(
+            f"At {disturbed} of {len(points)} points, other work took more than a tenth of the machine; "
+            f"`{_PUBLISHED}/curve/curve.csv` marks them."
+        )
+    return "\n\n".join(blocks)
 
 
 def _instrument(session: Session) -> list[str]:
@@ -93,14 +107,15 @@ def publish(directory: Path, root: Path) -> list[Path]:
     names = list(_summaries(directory))
     if not names:
         raise ValueError(
-            f"no results in {directory}: expected short/{SUMMARY} or sweep/{SUMMARY}; "
+            f"no results in {directory}: expected {SUMMARY} in curve/, sweep/ or short/; "
             "`python -m bench report` writes them from results.json"
         )
     written = []
     if directory.resolve() != (root / _PUBLISHED).resolve():
         written += [_keep(directory / name, root / _PUBLISHED / name) for name in names]
-        if "sweep" in names:
-            written += _keep_plot(directory / "sweep" / _PLOT, root / "docs/images" / _PLOT)
+        for name, (plot, _) in _PLOTS.items():
+            if name in names:
+                written += _keep_plot(directory / name / plot, root / "docs/images" / plot)
     for document, text in documents(root).items():
         document.write_text(text)
         written.append(document)
@@ -125,10 +140,9 @@ def _keep_plot(plot: Path, target: Path) -> list[Path]:
 def documents(root: Path) -> dict[Path, str]:
     """Return the text that each document has with the published results."""
     parts = _summaries(root / _PUBLISHED)
-    has_plot = (root / "docs/images" / _PLOT).exists()
     blocks = {
-        root / "README.md": headline_of(parts, f"docs/images/{_PLOT}" if has_plot else ""),
-        root / "docs/performance.md": figures_of(parts, f"images/{_PLOT}" if has_plot else ""),
+        root / "README.md": headline_of(parts, _pictures(root, "docs/images")),
+        root / "docs/performance.md": figures_of(parts, _pictures(root / "docs", "images")),
     }
     return {file: replaced(file.read_text(), text, file.name) for file, text in blocks.items()}
 
@@ -146,24 +160,27 @@ def replaced(text: str, figures: str, name: str) -> str:
     return f"{before}{BEGIN}\n{figures}\n{END}{after}"
 
 
-def headline_of(parts: dict[str, Summary], plot: str) -> str:
-    """Return the plot of the sweep, its result in words, and a few of its workloads; all are of one run.
+def _pictures(base: Path, folder: str) -> dict[str, str]:
+    """Return the Markdown of the plots that exist, by part, for a document in ``base``."""
+    return {
+        name: f"![{about}]({folder}/{plot})"
+        for name, (plot, about) in _PLOTS.items()
+        if (base / folder / plot).exists()
+    }
 
-    ``plot`` is the address of the plot, if there is one.
-    """
-    sweep = parts.get("sweep")
-    if sweep is None:
-        return ""
-    blocks = [*_picture(plot), _slow_leader(sweep.sweep), _headline_table(sweep.workloads)]
-    return "\n\n".join(filter(None, [*blocks, f"Measured on {sweep.caption.removesuffix(':')}."]))
+
+def headline_of(parts: dict[str, Summary], pictures: dict[str, str]) -> str:
+    """Return the plot of the curve, and the result of the sweep in words."""
+    blocks = []
+    if "curve" in parts and "curve" in pictures:
+        blocks += [pictures["curve"], f"Measured on {parts['curve'].caption.removesuffix(':')}."]
+    if "sweep" in parts:
+        blocks.append(_slow_leader(parts["sweep"].sweep))
+    return "\n\n".join(filter(None, blocks))
 
 
 def _cells(row: str) -> list[str]:
     return [each.strip() for each in row.strip("|").split("|")]
-
-
-def _workload_of(row: str) -> str:
-    return _cells(row)[0].removesuffix(_DOUBTED)
 
 
 def _slow_leader(tables: Sequence[str]) -> str:
@@ -181,48 +198,18 @@ def _slow_leader(tables: Sequence[str]) -> str:
     )
 
 
-def _headline_table(workloads: Sequence[str]) -> str:
-    found = {_workload_of(row): _cells(row) for row in workloads[2:]}
-    rows = [
-        f"| {words} | {' | '.join(found[name][1:4])} |"
-        for name, words in HEADLINE.items()
-        if name in found
-    ]
-    head = [
-        "| Calls a second over gRPC | etcd | zetcd | Ratio, with its range |",
-        "| --- | --: | --: | --: |",
-    ]
-    return "\n".join(head + rows) if rows else ""
-
-
-def figures_of(parts: dict[str, Summary], plot: str) -> str:
-    """Return all tables and the plot; ``plot`` is its address, if there is one.
-
-    A workload that both runs have measured stands only in the table of throughput.
-    """
-    sweep, blocks, shown = parts.get("sweep"), [], set()
-    if "short" in parts:
-        blocks += _workloads("Throughput", "short", parts["short"], parts["short"].workloads)
-        shown = set(map(_workload_of, parts["short"].workloads[2:]))
-    if sweep is not None:
-        rows = [row for row in sweep.workloads[2:] if _workload_of(row) not in shown]
-        table = sweep.workloads[:2] + rows if rows else []
-        blocks += _workloads("Slow disks", "sweep", sweep, table)
-        blocks += [_DELAYED] if rows else []
-        blocks += [*_picture(plot), "\n".join(sweep.sweep), "\n".join(sweep.instrument)]
+def figures_of(parts: dict[str, Summary], pictures: dict[str, str]) -> str:
+    """Return all tables and plots."""
+    blocks = []
+    if curve := parts.get("curve"):
+        blocks += ["### Latency against load", curve.caption, pictures.get("curve")]
+        blocks.append("\n".join(curve.curve))
+    if short := parts.get("short"):
+        blocks += ["### Closed loops", short.caption, "\n".join(short.workloads)]
+    if sweep := parts.get("sweep"):
+        blocks += ["### Very slow disks", sweep.caption, pictures.get("sweep")]
+        blocks += ["\n".join(sweep.sweep), "\n".join(sweep.instrument)]
     return "\n\n".join(filter(None, blocks))
-
-
-def _workloads(title: str, part: str, summary: Summary, table: Sequence[str]) -> list[str]:
-    blocks = [f"**{title}.** {summary.caption}", "\n".join(table)]
-    if any(_DOUBTED in row for row in table):
-        why = f"`{_PUBLISHED}/{part}/workloads.csv` gives the reason"
-        blocks.append(f"{_DOUBTED} A result of this line may be inexact; {why}.")
-    return blocks
-
-
-def _picture(plot: str) -> list[str]:
-    return [f"![Throughput, latency and elections while disks become slow]({plot})"] if plot else []
 
 
 def made_with(session: Session) -> str:
@@ -240,6 +227,7 @@ def made_with(session: Session) -> str:
 
 def workload_table(lines: Sequence[Line]) -> str:
     """Return rates and ratios, a line for each workload."""
+    common, marked = _remarks(lines)
     by_name = {(line.workload, line.system): line for line in lines}
     rows = [
         "| per second | etcd | zetcd, gRPC | | zetcd, ZeroMQ | |",
@@ -252,9 +240,22 @@ def workload_table(lines: Sequence[Line]) -> str:
             cells.append(number(line.rate.median) if line and line.rate else NOTHING)
             if system != "etcd":
                 cells.append(ratio(line.rate_ratio) if line else NOTHING)
-        doubted = any(line.doubts for line in lines if line.workload == workload)
-        rows.append(f"| {workload}{_DOUBTED if doubted else ''} | {' | '.join(cells)} |")
+        rows.append(f"| {workload}{_DOUBTED if workload in marked else ''} | {' | '.join(cells)} |")
+    if marked:
+        why = f"`{_PUBLISHED}/short/workloads.csv` gives the reason"
+        rows += ["", f"{_DOUBTED} A result of this line may be inexact; {why}."]
+    if common:
+        rows += ["", f"In some round of most lines: {'; '.join(common)}."]
     return "\n".join(rows)
+
+
+def _remarks(lines: Sequence[Line]) -> tuple[list[str], set[str]]:
+    """Return the doubts about most workloads, and the workloads that have other ones."""
+    doubts = {(line.workload, doubt) for line in lines for doubt in line.doubts}
+    counts = Counter(doubt for _, doubt in doubts)
+    half = len({line.workload for line in lines}) / 2
+    common = sorted(doubt for doubt, count in counts.items() if count > half)
+    return common, {workload for workload, doubt in doubts if doubt not in common}
 
 
 def sweep_tables(points: Sequence[SweepPoint]) -> str:

@@ -9,6 +9,7 @@ from pathlib import Path
 from rich.console import Console
 from rich.table import Table as ConsoleTable
 
+from bench.report.curve import curve_tables
 from bench.report.page import page_of
 from bench.report.plots import PlotsUnavailable, write_plots
 from bench.report.publishing import write_summary
@@ -25,9 +26,12 @@ _SHOWN = {
         *("p99 ms", "elections", "failed"),
     ),
     "scenarios": (),
+    "latency": (),
+    "rates": (),
+    "idle": (),
 }
 #: Columns that hold names; all others are aligned to the right.
-_NAMES = ("workload", "system", "slow disk of", "scenario", "figure", "to etcd")
+_NAMES = ("workload", "system", "slow disk of", "scenario", "figure", "to etcd", "set-up", "calls")
 
 
 def write_report(session: Session, directory: Path) -> None:
@@ -35,7 +39,7 @@ def write_report(session: Session, directory: Path) -> None:
     directory.mkdir(parents=True, exist_ok=True)
     (directory / "results.json").write_bytes(to_json(session))
     write_summary(session, directory)
-    tables = tables_of(session)
+    tables = [*tables_of(session), *curve_tables(session.curve)]
     for table in tables:
         _write_csv(table, directory / f"{table.name}.csv")
     plots: dict[str, str] = {}

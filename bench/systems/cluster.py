@@ -1,4 +1,4 @@
-"""Three members as one system: ready, led by whom we say, and stopped at the end."""
+"""The members as one system: ready, led by whom we say, and stopped at the end."""
 
 from __future__ import annotations
 
@@ -52,7 +52,7 @@ class Cluster:
         return self
 
     def delay_syncs(self, milliseconds: int, numbers: Iterable[int] = range(MEMBERS)) -> None:
-        """Add this much to each fdatasync of the members with these numbers."""
+        """Add this much to each sync of the members with these numbers."""
         for number in numbers:
             disk = self.members[number].disk
             if disk is not None:
@@ -80,7 +80,7 @@ class Cluster:
 
     def _end(self) -> None:
         try:
-            self.delay_syncs(0)
+            self.delay_syncs(0, range(len(self.members)))
             # All at once: one after the other they would wait for a quorum that is going away.
             for member in self.members:
                 member.ask_to_stop()

@@ -14,16 +14,20 @@ _QUOTA_BYTES = 8 * 1024**3
 
 
 def etcd_cluster(
-    program: Path, directory: Directory, base_port: int, advertised_port: int = 0
+    program: Path,
+    directory: Directory,
+    base_port: int,
+    advertised_port: int = 0,
+    members: int = MEMBERS,
 ) -> Cluster:
     """Return a cluster with etcd's defaults; ``advertised_port`` is the base port of a standby before it."""
 
     def url(number: int, offset: int, base: int = base_port) -> str:
         return f"http://127.0.0.1:{base + PORTS_PER_MEMBER * number + offset}"
 
-    everyone = ",".join(f"etcd{number}={url(number, 1)}" for number in range(MEMBERS))
+    everyone = ",".join(f"etcd{number}={url(number, 1)}" for number in range(members))
     plans = []
-    for number in range(MEMBERS):
+    for number in range(members):
         name = f"etcd{number}"
         command = (
             *(str(program), "--name", name, "--data-dir", str(directory.path / name)),

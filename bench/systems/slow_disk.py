@@ -1,4 +1,4 @@
-"""Makes the fdatasync of a process slow from outside, and no other call; ``slow_sync.c`` does the work."""
+"""Makes every durable write of a process slow from outside, and no other call; ``slow_sync.c`` does the work."""
 
 from __future__ import annotations
 
@@ -28,12 +28,12 @@ class SlowDisk:
         return [str(_program()), str(self._file)]
 
     def delay(self, milliseconds: int) -> None:
-        """Add this much to each fdatasync that begins from now on."""
+        """Add this much to each sync that begins from now on."""
         with self._file.open("r+b") as file:
             file.write(_NUMBER.pack(milliseconds * 1000))
 
     def calls(self) -> int:
-        """Return how often fdatasync was called."""
+        """Return how many syncs there were."""
         return _NUMBER.unpack_from(self._file.read_bytes(), _NUMBER.size)[0]
 
 

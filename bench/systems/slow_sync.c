@@ -1,7 +1,8 @@
-/* slow_sync FILE COMMAND...: becomes COMMAND, with every fdatasync of it and of its children delayed.
+/* slow_sync FILE COMMAND...: becomes COMMAND, with every sync of it and of its children delayed.
  *
- * A seccomp filter hands that one call to a notifier process, which lets it continue after the delay. No other
- * call is stopped. FILE holds two 64-bit numbers: the delay in microseconds, which may change at any time, and
+ * A seccomp filter hands fdatasync, fsync and a synchronous pwritev2 to a notifier process, which lets them continue
+ * after the delay. It cannot see the flags of an open file, so it refuses to open one with O_DSYNC or O_SYNC.
+ * FILE holds two 64-bit numbers: the delay in microseconds, which may change at any time, and
  * the count of calls so far. It needs Linux 5.5, and no privilege.
  */
 
@@ -19,6 +20,7 @@
 #include <sys/mman.h>
 #include <sys/prctl.h>
 #include <sys/syscall.h>
+#include <sys/uio.h>
 #include <sys/wait.h>
 #include <time.h>
 #include <unistd.h>
@@ -42,11 +44,22 @@ static int64_t now(void) {
     return (int64_t)time.tv_sec * MICROSECONDS + time.tv_nsec / 1000;
 }
 
+#define IF_CALL(call, action) BPF_JUMP(BPF_JMP | BPF_JEQ | BPF_K, call, 0, 1), BPF_STMT(BPF_RET | BPF_K, action)
+/* The flags are in the low half of an argument, which comes first on x86-64 and aarch64. */
+#define IF_FLAG(call, argument, flags, action)                                         \
+    BPF_JUMP(BPF_JMP | BPF_JEQ | BPF_K, call, 0, 4),                                   \
+    BPF_STMT(BPF_LD | BPF_W | BPF_ABS, offsetof(struct seccomp_data, args[argument])), \
+    BPF_JUMP(BPF_JMP | BPF_JSET | BPF_K, flags, 0, 1),                                 \
+    BPF_STMT(BPF_RET | BPF_K, action),                                                 \
+    BPF_STMT(BPF_RET | BPF_K, SECCOMP_RET_ALLOW)
+
 static int install_filter(void) {
     struct sock_filter filter[] = {
         BPF_STMT(BPF_LD | BPF_W | BPF_ABS, offsetof(struct seccomp_data, nr)),
-        BPF_JUMP(BPF_JMP | BPF_JEQ | BPF_K, SYS_fdatasync, 0, 1),
-        BPF_STMT(BPF_RET | BPF_K, SECCOMP_RET_USER_NOTIF),
+        IF_CALL(SYS_fdatasync, SECCOMP_RET_USER_NOTIF),
+        IF_CALL(SYS_fsync, SECCOMP_RET_USER_NOTIF),
+        IF_FLAG(SYS_pwritev2, 5, RWF_DSYNC | RWF_SYNC, SECCOMP_RET_USER_NOTIF),
+        IF_FLAG(SYS_openat, 2, O_DSYNC, SECCOMP_RET_ERRNO | EINVAL),
         BPF_STMT(BPF_RET | BPF_K, SECCOMP_RET_ALLOW),
     };
     struct sock_fprog program = {sizeof filter / sizeof *filter, filter};

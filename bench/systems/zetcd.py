@@ -88,11 +88,11 @@ def _view(endpoint: str, reply: NodeReply) -> MemberView:
     )
 
 
-def zetcd_cluster(directory: Directory, base_port: int) -> ZetcdCluster:
+def zetcd_cluster(directory: Directory, base_port: int, members: int = MEMBERS) -> ZetcdCluster:
     """Return a cluster with zetcd's defaults: heartbeat 100 ms, election 1000 ms."""
-    options = LocalOptions(nodes=MEMBERS, directory=directory.path, base_port=base_port)
+    options = LocalOptions(nodes=members, directory=directory.path, base_port=base_port)
     plans = []
-    for number in range(MEMBERS):
+    for number in range(members):
         config = node_config(number, options, directory.path)
         home = directory.path / config.name
         home.mkdir(mode=0o700, parents=True)

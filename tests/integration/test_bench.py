@@ -6,19 +6,23 @@ import signal
 import subprocess
 import sys
 import time
+import timeit
 from pathlib import Path
 
 import psutil
 import pytest
 
 from bench.__main__ import parser
+from bench.curve import measure_point
 from bench.drivers import ask_members
 from bench.guard import leftovers
 from bench.histogram import bucket_of
 from bench.peers.build import BuildUnavailable, build_program
-from bench.results import from_json
+from bench.results import CurvePoint, from_json
+from bench.session import Options, start_cluster
 from tests.integration.cluster import wait_until
 from tests.ports import free_base_port, free_ports
+from zetcd.client import Client
 
 pytestmark = pytest.mark.integration
 #: Members have ports at P, P+1 and P+2, P+10 and so on.
@@ -72,6 +76,21 @@ def test_one_workload_runs_on_both_systems(tmp_path: Path) -> None:
 
 
 @pytest.mark.timeout(2000)
+@pytest.mark.parametrize("system", ["etcd", "zetcd"])
+def test_a_delay_of_5_ms_is_part_of_each_put_of_a_curve(system: str, tmp_path: Path) -> None:
+    program("etcd")
+    program("loadgen")
+    port = free_base_port(_PORTS_OF_A_CLUSTER)
+    options = Options(seconds=1.0, warmup_seconds=0.0, base_port=port, runs_dir=tmp_path)
+    with start_cluster(system, options, members=1).with_slow_disks() as cluster:
+        cluster.delay_syncs(5, [0])
+        with Client(f"http://{cluster.endpoints[0]}") as client:
+            assert min(timeit.repeat(lambda: client.put(b"k", b"v"), number=1, repeat=50)) >= 0.005
+        point = measure_point(cluster, CurvePoint(system, "one", 0, "put", 300), options)
+    assert (point.failed, point.p99_ms >= point.p50_ms >= 5) == (0, True)
+
+
+@pytest.mark.timeout(2000)
 def test_the_go_client_counts_in_the_same_buckets() -> None:
     values = [0, 1, 255, 256, 257, 511, 512, 70_000, 1_000_000, 2**40 + 12_345]
     done = subprocess.run(
@@ -109,5 +128,13 @@ def test_ctrl_c_leaves_nothing_and_reports_what_there_is(tmp_path: Path) -> None
 
 
 def test_the_command_line_knows_its_parts() -> None:
-    for part in (["short"], ["run", "put-1"], ["sweep"], ["scenarios"], ["list"], ["clean"]):
+    for part in (
+        ["curve"],
+        ["short"],
+        ["run", "put-1"],
+        ["sweep"],
+        ["scenarios"],
+        ["list"],
+        ["clean"],
+    ):
         assert callable(parser().parse_args(part).run)

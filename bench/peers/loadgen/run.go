@@ -18,6 +18,8 @@ const (
 	timelineStep = 100 * time.Millisecond
 	// Operations of an open loop that wait for a worker: beyond it they are given up, and counted.
 	backlogMax = 100_000
+	// Go's timers are up to this late. That part of a delay is not counted: it would hide what the servers differ by.
+	timerResolution = 1200 * time.Microsecond
 )
 
 // Operation does one thing and returns its name for the histograms.
@@ -181,13 +183,15 @@ func (r *Run) closedLoops(operation Operation) {
 	group.Wait()
 }
 
-// openLoop hands out operations at the times when they are due, whatever the answers do.
+// openLoop hands out operations at random times (a Poisson process), whatever the answers do.
 func (r *Run) openLoop(operation Operation) {
 	backlog := make(chan time.Time, backlogMax)
-	var group sync.WaitGroup
+	var group, ready sync.WaitGroup
+	ready.Add(r.spec.Clients)
 	for number := range r.spec.Clients {
 		group.Go(func() {
 			worker := r.worker(number)
+			ready.Done()
 			for due := range backlog {
 				if time.Since(due) > r.spec.timeout() {
 					r.count(fmt.Errorf("not sent within its time"))
@@ -197,20 +201,18 @@ func (r *Run) openLoop(operation Operation) {
 			}
 		})
 	}
-	started := time.Now()
-	for number := 0; ; number++ {
-		due := started.Add(time.Duration(float64(number) * float64(time.Second) / r.spec.Rate))
-		if !due.Before(r.until) {
-			break
-		}
+	ready.Wait()
+	arrivals := rand.New(rand.NewPCG(uint64(r.spec.Seed), uint64(r.spec.Clients)))
+	for due := time.Now(); due.Before(r.until); due = due.Add(seconds(arrivals.ExpFloat64() / r.spec.Rate)) {
 		if wait := time.Until(due); wait > 0 {
 			time.Sleep(wait)
 		}
+		late := time.Since(due)
 		if !due.Before(r.from) {
-			r.lateness.Record(time.Since(due).Microseconds())
+			r.lateness.Record(late.Microseconds())
 		}
 		select {
-		case backlog <- due:
+		case backlog <- due.Add(min(late, timerResolution)):
 		default:
 			r.count(fmt.Errorf("no room in the backlog of the client"))
 		}

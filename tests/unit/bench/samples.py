@@ -5,7 +5,7 @@ from __future__ import annotations
 import msgspec
 
 from bench.histogram import Histogram
-from bench.results import Measurement, Report, ScenarioRun, Session, SweepPoint, Usage
+from bench.results import CurvePoint, Measurement, Report, ScenarioRun, Session, SweepPoint, Usage
 
 
 def report(rate: float, *, seconds: float = 1.0, milliseconds: float = 2.0) -> Report:
@@ -50,3 +50,21 @@ def session() -> Session:
     made.sweep.append(SweepPoint("etcd", "leader", 3000, failure=failure))
     made.scenarios = [ScenarioRun("large-keyspace", "etcd", 0, {"load_seconds": 2.0})]
     return made
+
+
+def puts(system, number, p99s):
+    """Return one round of puts on three members; each median is half of its 99th percentile."""
+    return [
+        CurvePoint(system, "three", number, "put", rate, p99 / 2, p99) for rate, p99 in p99s.items()
+    ]
+
+
+def curve():
+    return [
+        CurvePoint("etcd", "three", 0, "idle", cores=0.02),
+        CurvePoint("zetcd", "three", 0, "idle", cores=0.04),
+        *puts("etcd", 0, {100: 2, 500: 5}),
+        *puts("zetcd", 0, {100: 3, 500: 10, 1500: 20}),
+        *puts("zetcd", 1, {100: 9, 500: 10, 1500: 20}),
+        *puts("etcd", 1, {100: 6, 500: 5}),
+    ]

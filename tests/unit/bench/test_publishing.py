@@ -5,6 +5,7 @@ from __future__ import annotations
 from pathlib import Path
 
 import pytest
+from msgspec.structs import replace
 
 from bench.report.publishing import (
     BEGIN,
@@ -17,7 +18,7 @@ from bench.report.publishing import (
     summary_of,
     write_summary,
 )
-from tests.unit.bench.samples import measurement, session
+from tests.unit.bench.samples import curve, measurement, session
 
 ROOT = Path(__file__).parents[3]
 
@@ -44,7 +45,8 @@ def test_the_documents_show_the_published_results() -> None:
 
 def test_figures_say_when_where_and_how_they_were_made() -> None:
     text = figures_of(
-        dict.fromkeys(("short", "sweep"), summary_of(session())), "images/slow-disk.svg"
+        dict.fromkeys(("short", "sweep"), summary_of(session())),
+        {"sweep": "![](images/slow-disk.svg)"},
     )
     assert "(images/slow-disk.svg)" in text
     assert text.count("2026-01-02, 2 cores") == 2
@@ -54,39 +56,43 @@ def test_figures_say_when_where_and_how_they_were_made() -> None:
     assert "| 3,000 | - | - | - | - | - | - | - | - |" in text
 
 
-def test_the_table_and_the_picture_of_the_headline_are_of_one_run() -> None:
-    sweep = session()
-    sweep.started = "2025-06-07"
-    sweep.measurements = [
-        measurement("zetcd", 0, rate, workload=name)
-        for name, rate in (("put-1", 800), ("put-1+0ms", 720), ("put-1+5ms", 150))
-    ]
-    parts = {"short": summary_of(session()), "sweep": summary_of(sweep)}
-    text = headline_of(parts, "images/slow-disk.svg")
+def test_the_headline_is_the_curve_with_its_own_date_and_then_the_slow_leader() -> None:
+    made = session()
+    made.started, made.curve = "2025-06-07", curve()
+    parts = {"curve": summary_of(made), "sweep": summary_of(session())}
+    text = headline_of(parts, {"curve": "![](curve.svg)"})
     marks = (
-        "(images/slow-disk.svg)",
+        "(curve.svg)",
+        "2025-06-07",
         "With 100 ms added to each sync of the leader's disk, zetcd serves 1,900 puts a second, 95% of",
         "etcd serves 100.",
-        "| one client puts | - | 800 |",
-        "| one client puts, and each sync takes 5 ms longer | - | 150 |",
-        "2025-06-07",
     )
     assert sorted(marks, key=text.index) == list(marks)
-    assert "2026-01-02" not in text
-    assert "+0ms" not in text
-    assert "0.90x for put-1 on zetcd (gRPC)" in figures_of(parts, "")
+    assert "| three members | puts | 500 | 1,500 | 3.00x" in figures_of(parts, {})
 
 
-def test_a_workload_of_both_runs_stands_once() -> None:
+def test_a_workload_of_two_runs_stands_once() -> None:
     short, sweep = session(), session()
     short.measurements = [measurement("zetcd", 0, 700, workload="put-1")]
     sweep.measurements = [
         measurement("zetcd", 0, rate, workload=name)
-        for name, rate in (("put-1", 800), ("put-1+5ms", 150))
+        for name, rate in (("put-1", 800), ("put-1+0ms", 720))
     ]
-    text = figures_of({"short": summary_of(short), "sweep": summary_of(sweep)}, "")
+    text = figures_of({"short": summary_of(short), "sweep": summary_of(sweep)}, {})
     rows = [line.split(" | ")[:3] for line in text.splitlines() if line.startswith("| put-1")]
-    assert rows == [["| put-1", "-", "700"], ["| put-1+5ms", "-", "150"]]
+    assert rows == [["| put-1", "-", "700"]]
+    assert "0.90x for put-1 on zetcd (gRPC)" in text
+
+
+def test_a_remark_marks_the_exception_and_what_concerns_most_lines_is_said_once() -> None:
+    made = session()
+    made.measurements = [
+        replace(measurement("zetcd", 0, 700, workload=name), doubts=doubts)
+        for name, doubts in {"a": ("busy",), "b": ("busy", "failed"), "c": ()}.items()
+    ]
+    lines = summary_of(made).workloads
+    assert [line.split()[1] for line in lines[2:5]] == ["a", "b\\*", "c"]
+    assert lines[-1] == "In some round of most lines: busy."
 
 
 def test_a_directory_without_results_is_refused(tmp_path: Path) -> None:
@@ -108,5 +114,5 @@ def test_documents_and_plot_are_written(tmp_path: Path) -> None:
     kept = {each.name for each in (tmp_path / "bench/results/sweep").iterdir()}
     assert kept == {"summary.json", "sweep.csv"}
     assert (tmp_path / "docs" / "images" / "slow-disk.svg").read_text() == "<svg/>"
-    assert "(docs/images/slow-disk.svg)" in (tmp_path / "README.md").read_text()
+    assert "zetcd serves 1,900 puts" in (tmp_path / "README.md").read_text()
     assert "(images/slow-disk.svg)" in (tmp_path / "docs" / "performance.md").read_text()

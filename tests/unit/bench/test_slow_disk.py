@@ -17,20 +17,21 @@ _SYNCING = """
 import os, sys, time
 from concurrent.futures import ThreadPoolExecutor
 file = os.open(sys.argv[1], os.O_CREAT | os.O_WRONLY)
-def sync(_):
+def sync(call):
     began = time.monotonic()
-    os.fdatasync(file)
+    call(file)
     return time.monotonic() - began
 os.write(file, b"x")
-os.fsync(file)
+os.pwritev(file, [b"x"], 0, os.RWF_APPEND)
+calls = (os.fdatasync, os.fsync, lambda file: os.pwritev(file, [b"x"], 0, os.RWF_DSYNC))
 if os.fork() == 0:
-    print(list(ThreadPoolExecutor(3).map(sync, range(3))), flush=True)
+    print(list(ThreadPoolExecutor(3).map(sync, calls)), flush=True)
     os._exit(0)
 os.wait()
 """
 
 
-def test_each_fdatasync_of_threads_and_children_is_delayed_and_no_other_call_is_held(tmp_path):
+def test_each_sync_of_threads_and_children_is_delayed_and_no_other_call_is_held(tmp_path):
     try:
         require_slow_disks()
     except Refused as error:
@@ -42,6 +43,8 @@ def test_each_fdatasync_of_threads_and_children_is_delayed_and_no_other_call_is_
     seconds = json.loads(subprocess.check_output(command))
     assert min(seconds) >= 0.2
     assert disk.calls() == len(seconds) == 3
+    unseen = [*disk.command(), "dd", "count=0", f"of={tmp_path}/log", "oflag=dsync"]
+    assert subprocess.run(unseen, capture_output=True, check=False).returncode == 1
 
 
 def test_a_rate_that_the_instrument_changes_is_reported():

@@ -97,11 +97,15 @@ def test_nobody_hands_over_when_nobody_is_fit(cluster: MemoryCluster) -> None:
     leader = cluster.start()
     cluster.advance(1.0)
     term = leader.info.term
-    applies = [node.actors.pop(APPLY) for node in cluster.nodes]
+    nodes, applies = [*cluster.others(leader), leader], []
+    for node in nodes:
+        # What the leader knows of a follower is up to a heartbeat old.
+        cluster.advance(0.4)
+        applies.append(node.actors.pop(APPLY))
     cluster.advance(5.0)
     assert leader.is_leader
     assert leader.info.term == term
-    for node, apply in zip(cluster.nodes, applies, strict=True):
+    for node, apply in zip(nodes, applies, strict=True):
         node.actors[APPLY] = apply
     cluster.advance(0.5)
     leader.put(b"k")

@@ -1,0 +1,155 @@
+"""The curve: latency against offered load, with calls that arrive at random.
+
+For each set-up, each system is offered ever higher rates of each kind of call, until it is overloaded.
+`bench.report.curve` draws the conclusions.
+"""
+
+from __future__ import annotations
+
+import time
+from collections.abc import Iterator, Sequence
+from itertools import product
+from typing import NamedTuple
+
+from bench.accounting import Account
+from bench.drivers import load_keys, run_go
+from bench.histogram import Histogram
+from bench.results import CurvePoint, Session, Spec
+from bench.session import NATIVE, Options, noting_failures, order_of, start_cluster
+from bench.systems import Cluster
+from bench.systems.slow_disk import require_slow_disks
+from bench.trust import disturbances_of
+from bench.workloads import BY_NAME, SEED
+
+#: Throughput is the highest rate whose 99th percentile stays below this.
+LIMIT_MS = 25.0
+#: Calls a second at which latency has a target.
+EVERYDAY_RATES = (100, 500, 1500)
+#: The kind of a point without calls.
+IDLE = "idle"
+_HIGH_RATES = (3000, 4500, 6500, 9000, 13_000, 18_000, 26_000, 36_000, 50_000, 70_000, 100_000)
+#: In the order of a run: puts come last, because they change what the others read.
+RATES = {
+    "get": (*EVERYDAY_RATES, *_HIGH_RATES[1:]),
+    "kubernetes": (100, 250, 500, 700, 1000, 1500, 2100, *_HIGH_RATES),
+    "put": (*EVERYDAY_RATES, *_HIGH_RATES),
+}
+#: A point lasts until about so many calls were made.
+_CALLS_MIN = 350
+_IDLE_SECONDS = 8.0
+#: Calls that may be under way, and their connections; the members share both equally.
+_WORKERS, _CONNECTIONS = 1998, 6
+
+
+class Setup(NamedTuple):
+    """A cluster and its disks."""
+
+    title: str
+    members: int = 3
+    #: Added to each sync of so many members. The first one leads.
+    delay_ms: int = 0
+    slow_members: int = 0
+
+
+SETUPS = {
+    "three": Setup("three members"),
+    "1ms": Setup("1 ms on all disks", delay_ms=1, slow_members=3),
+    "5ms": Setup("5 ms on all disks", delay_ms=5, slow_members=3),
+    "leader": Setup("20 ms on the leader's disk", delay_ms=20, slow_members=1),
+    "one": Setup("one member", members=1),
+}
+
+
+def run_curve(session: Session, setups: Sequence[str], options: Options) -> None:
+    """Measure the set-ups with these names, in rounds.
+
+    Raises:
+        Refused: disks cannot be slowed down on this machine.
+    """
+    if any(SETUPS[each].delay_ms for each in setups):
+        require_slow_disks()
+    systems = tuple(each for each in options.systems if each != NATIVE)
+    for number, name in product(range(options.rounds), setups):
+        if options.is_late():
+            session.notes.append(f"time was up in round {number + 1}, before {SETUPS[name].title}")
+            return
+        for system in order_of(systems, number):
+            with noting_failures(session, options, f"round {number + 1}, {name}, {system}"):
+                for point in _points(CurvePoint(system, name, number), options):
+                    session.curve.append(point)
+                    options.say(_told(point, options.rounds))
+
+
+def _points(blank: CurvePoint, options: Options) -> Iterator[CurvePoint]:
+    setup = SETUPS[blank.setup]
+    cluster = start_cluster(blank.system, options, setup.members)
+    with cluster.with_slow_disks() if setup.delay_ms else cluster:
+        cluster.let_lead(0)
+        if blank.setup == "three":
+            yield _idle(cluster, blank)
+        load_keys(_spec(cluster, "kubernetes", 1, options))
+        cluster.delay_syncs(setup.delay_ms, range(setup.slow_members))
+        for kind, rates in RATES.items():
+            # Gets alone make no sync. Kubernetes' mix has gets beside writes.
+            if kind == "get" and setup.delay_ms:
+                continue
+            points: list[CurvePoint] = []
+            for rate in rates:
+                points.append(measure_point(cluster, blank._replace(kind=kind, rate=rate), options))
+                yield points[-1]
+                if is_overloaded(points):
+                    break
+
+
+def is_overloaded(points: Sequence[CurvePoint]) -> bool:
+    """Say whether higher rates are pointless. One slow point may come from a pause of the machine."""
+    last = points[-1]
+    if len(points) < len(EVERYDAY_RATES):
+        return False
+    is_slow = all(each.p99_ms >= LIMIT_MS for each in points[-2:])
+    return is_slow or last.p50_ms >= LIMIT_MS or last.failed > 0
+
+
+def _idle(cluster: Cluster, blank: CurvePoint) -> CurvePoint:
+    account = Account(member.pid for member in cluster.members)
+    # What a start leaves to do is not the cost of idling.
+    time.sleep(2.0)
+    account.start()
+    time.sleep(_IDLE_SECONDS)
+    usage = account.stop()
+    return blank._replace(kind=IDLE, cores=sum(usage.cpu_seconds.values()) / usage.wall_seconds)
+
+
+def _spec(cluster: Cluster, kind: str, rate: int, options: Options) -> Spec:
+    workload = BY_NAME["put-100" if kind == "put" else "kubernetes-20"]
+    seconds = max(options.seconds, _CALLS_MIN / rate)
+    spec = workload.spec(cluster.endpoints, seconds=seconds, warmup=options.warmup_seconds)
+    # With the same seed, a later point would create the keys of an earlier one.
+    own = {"kind": kind, "rate": float(rate), "seed": SEED + rate}
+    return spec | own | {"clients": _WORKERS, "connections": _CONNECTIONS}
+
+
+def measure_point(cluster: Cluster, point: CurvePoint, options: Options) -> CurvePoint:
+    """Offer the point's kind and rate to a cluster that has its keys; return the point with its figures."""
+    account = Account(member.pid for member in cluster.members)
+    account.start()
+    report = run_go(_spec(cluster, point.kind, point.rate, options) | {"is_loaded": True})
+    usage = account.stop()
+    latencies = Histogram(report.latencies["all"])
+    return point._replace(
+        p50_ms=latencies.value_at(0.5) / 1000,
+        p99_ms=latencies.value_at(0.99) / 1000,
+        failed=report.failed,
+        cores=sum(usage.cpu_seconds.values()) / usage.wall_seconds,
+        is_disturbed=bool(disturbances_of(usage)),
+    )
+
+
+def _told(point: CurvePoint, rounds: int) -> str:
+    name = f"  {point.round + 1}/{rounds} {point.setup:<7}{point.system:<6}{point.kind:<11}"
+    if point.kind == IDLE:
+        return f"{name}{point.cores:.1%} of a core"
+    failed = f", {point.failed} failed" if point.failed else ""
+    return (
+        f"{name}{point.rate:>7,}/s  median {point.p50_ms:.2f} ms, p99 {point.p99_ms:.1f} ms{failed}"
+    )
