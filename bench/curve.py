@@ -7,8 +7,8 @@ For each set-up, each system is offered ever higher rates of each kind of call, 
 from __future__ import annotations
 
 import time
-from collections.abc import Iterator, Sequence
-from itertools import product
+from collections.abc import Sequence
+from itertools import chain, product
 from typing import NamedTuple
 
 from bench.accounting import Account
@@ -16,7 +16,7 @@ from bench.drivers import load_keys, run_go
 from bench.histogram import Histogram
 from bench.results import CurvePoint, Session, Spec
 from bench.session import NATIVE, Options, noting_failures, order_of, start_cluster
-from bench.systems import Cluster
+from bench.systems import Cluster, ClusterFailed
 from bench.systems.slow_disk import require_slow_disks
 from bench.trust import disturbances_of
 from bench.workloads import BY_NAME, SEED
@@ -28,7 +28,6 @@ EVERYDAY_RATES = (100, 500, 1500)
 #: The kind of a point without calls.
 IDLE = "idle"
 _HIGH_RATES = (3000, 4500, 6500, 9000, 13_000, 18_000, 26_000, 36_000, 50_000, 70_000, 100_000)
-#: In the order of a run: puts come last, because they change what the others read.
 RATES = {
     "get": (*EVERYDAY_RATES, *_HIGH_RATES[1:]),
     "kubernetes": (100, 250, 500, 700, 1000, 1500, 2100, *_HIGH_RATES),
@@ -75,37 +74,35 @@ def run_curve(session: Session, setups: Sequence[str], options: Options) -> None
             return
         for system in order_of(systems, number):
             with noting_failures(session, options, f"round {number + 1}, {name}, {system}"):
-                for point in _points(CurvePoint(system, name, number), options):
-                    session.curve.append(point)
-                    options.say(_told(point, options.rounds))
+                # All or none: a curve that was cut off would seem to end at the system's limit.
+                session.curve += _points(CurvePoint(system, name, number), options)
 
 
-def _points(blank: CurvePoint, options: Options) -> Iterator[CurvePoint]:
+def _points(blank: CurvePoint, options: Options) -> list[CurvePoint]:
     setup = SETUPS[blank.setup]
+    # Gets alone make no sync. Kubernetes' mix has gets beside writes.
+    curves: dict[str, list[CurvePoint]] = {k: [] for k in RATES if k != "get" or not setup.delay_ms}
     cluster = start_cluster(blank.system, options, setup.members)
     with cluster.with_slow_disks() if setup.delay_ms else cluster:
         cluster.let_lead(0)
-        if blank.setup == "three":
-            yield _idle(cluster, blank)
+        idle = [_idle(cluster, blank)] if blank.setup == "three" else []
         load_keys(_spec(cluster, "kubernetes", 1, options))
         cluster.delay_syncs(setup.delay_ms, range(setup.slow_members))
-        for kind, rates in RATES.items():
-            # Gets alone make no sync. Kubernetes' mix has gets beside writes.
-            if kind == "get" and setup.delay_ms:
-                continue
-            points: list[CurvePoint] = []
-            for rate in rates:
-                points.append(measure_point(cluster, blank._replace(kind=kind, rate=rate), options))
-                yield points[-1]
-                if is_overloaded(points):
+        # The low rates of all kinds come first, so that they meet nothing that an overload has left.
+        for is_low, (kind, points) in product((True, False), curves.items()):
+            for rate in RATES[kind][len(points) : len(EVERYDAY_RATES) if is_low else None]:
+                if not is_low and is_overloaded(points):
                     break
+                points.append(measure_point(cluster, blank._replace(kind=kind, rate=rate), options))
+                options.say(_told(points[-1], options.rounds))
+        if cluster.leader() > 0:
+            raise ClusterFailed("the leader changed")
+    return [*idle, *chain(*curves.values())]
 
 
 def is_overloaded(points: Sequence[CurvePoint]) -> bool:
     """Say whether higher rates are pointless. One slow point may come from a pause of the machine."""
     last = points[-1]
-    if len(points) < len(EVERYDAY_RATES):
-        return False
     is_slow = all(each.p99_ms >= LIMIT_MS for each in points[-2:])
     return is_slow or last.p50_ms >= LIMIT_MS or last.failed > 0
 
@@ -147,8 +144,6 @@ def measure_point(cluster: Cluster, point: CurvePoint, options: Options) -> Curv
 
 def _told(point: CurvePoint, rounds: int) -> str:
     name = f"  {point.round + 1}/{rounds} {point.setup:<7}{point.system:<6}{point.kind:<11}"
-    if point.kind == IDLE:
-        return f"{name}{point.cores:.1%} of a core"
     failed = f", {point.failed} failed" if point.failed else ""
     return (
         f"{name}{point.rate:>7,}/s  median {point.p50_ms:.2f} ms, p99 {point.p99_ms:.1f} ms{failed}"

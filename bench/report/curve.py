@@ -68,8 +68,11 @@ def compare(points: Points, reading: Reading) -> Comparison:
 
 
 def figure_at(rate: int, field: str, points: Points) -> float | None:
-    """Return a field of the point with this rate. The latency of a point with failed calls means nothing."""
-    return next((getattr(p, field) for p in points if p.rate == rate and not p.failed), None)
+    """Return a field of the point with this rate. If calls have failed, its latency is infinite."""
+    found = (
+        math.inf if each.failed else getattr(each, field) for each in points if each.rate == rate
+    )
+    return next(found, None)
 
 
 def highest_rate(points: Points) -> float:

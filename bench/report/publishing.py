@@ -17,7 +17,7 @@ import msgspec
 
 from bench.report.curve import curve_tables
 from bench.report.tables import NAMES, NOTHING, instrument_table, number, ratio
-from bench.results import CurvePoint, Session, SweepPoint
+from bench.results import Session, SweepPoint
 from bench.summary import Line, lines_of
 
 BEGIN = "<!-- bench: begin -->"
@@ -54,12 +54,12 @@ def summary_of(session: Session) -> Summary:
         workload_table(lines).splitlines() if lines else [],
         sweep_tables(session.sweep).splitlines(),
         _instrument(session),
-        _curve(session.curve).splitlines(),
+        _curve(session).splitlines(),
     )
 
 
-def _curve(points: Sequence[CurvePoint]) -> str:
-    blocks = []
+def _curve(session: Session) -> str:
+    points, blocks = session.curve, []
     for table in curve_tables(points)[1:]:
         rules = [
             "---" if each in ("set-up", "calls", "target") else "--:" for each in table.columns
@@ -68,9 +68,11 @@ def _curve(points: Sequence[CurvePoint]) -> str:
         blocks += [f"{table.title}:", "\n".join(rows)]
     if disturbed := sum(each.is_disturbed for each in points):
         blocks.append(
-            f"At {disturbed} of {len(points)} points, other work took more than a tenth of the machine; "
+            f"At {disturbed} of {len(points)} points, other programs or the host took a part of the machine; "
             f"`{_PUBLISHED}/curve/curve.csv` marks them."
         )
+    if points:
+        blocks += [f"Not measured: {note.splitlines()[0]}." for note in session.notes]
     return "\n\n".join(blocks)
 
 

@@ -25,9 +25,14 @@ def test_quick_refusals_are_no_throughput():
     assert highest_rate([served, refused._replace(failed=1)]) == 100
 
 
+def test_a_round_with_failed_calls_counts_against_its_system():
+    points = [each._replace(failed=int(each.system == "zetcd")) for each in curve()]
+    assert curve_tables(points)[1].rows[0][-1] == "missed, missed"
+
+
 def test_one_slow_point_does_not_end_a_curve_and_two_do():
     points = puts("zetcd", 0, {100: 40, 500: 40, 1500: 5, 3000: 40, 4500: 40})
-    assert [is_overloaded(points[:count]) for count in range(1, 6)] == [False] * 4 + [True]
+    assert [is_overloaded(points[:count]) for count in (3, 4, 5)] == [False, False, True]
 
 
 def test_targets_are_judged_by_the_ratios_within_rounds():

@@ -43,8 +43,6 @@ def test_each_sync_of_threads_and_children_is_delayed_and_no_other_call_is_held(
     seconds = json.loads(subprocess.check_output(command))
     assert min(seconds) >= 0.2
     assert disk.calls() == len(seconds) == 3
-    unseen = [*disk.command(), "dd", "count=0", f"of={tmp_path}/log", "oflag=dsync"]
-    assert subprocess.run(unseen, capture_output=True, check=False).returncode == 1
 
 
 def test_a_rate_that_the_instrument_changes_is_reported():
