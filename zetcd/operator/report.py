@@ -186,8 +186,9 @@ def _archiver_logs(cluster: Cluster, member: str) -> str:
 def _archive_problem(cluster: Cluster) -> Problem:
     backup, archives = cluster.spec.backup, _archives(cluster)
     assert backup is not None
-    first = next((each.name for each in cluster.replicas), "POD")
-    logs = _archiver_logs(cluster, cluster.leader or first)
+    if not cluster.replicas:
+        return "NotArchived", "there is no member yet"
+    logs = _archiver_logs(cluster, cluster.leader or cluster.replicas[0].name)
     if not any(each.window_start for each in archives):
         return "NotArchived", f"the archive is empty or out of reach: {logs}"
     if min(each.lag for each in archives) > parse_duration(backup.every) + _LAG_SECONDS:

@@ -105,13 +105,15 @@ class Run:
 
     def settle(self, state: str = "Ready", *, follows_advice: bool = False) -> int:
         """Run until the operator rests in this state; return the number of passes in which it acted."""
-        acted = waited = 0
+        acted, waited, order = 0, 0, self.model.spec.restore
         while True:
             decision = self.one_pass(min(2 << waited, 300))
             if not decision.steps and self.status["state"] == state:
                 return acted
             acted, waited = (acted + 1, 0) if decision.steps else (acted, waited + 1)
             limit = PASSES_MAX + PASSES_PER_MEMBER * self.model.spec.replicas
+            # After an order that the status has asked for, the cluster is built once more.
+            limit *= 1 if self.model.spec.restore == order else 2
             check(acted <= limit and waited < 20, CONVERGES, self.status.get("next"))
             if follows_advice and waited > 3:
                 self.follow_advice()
@@ -146,10 +148,16 @@ class Run:
         elif "no node is available" in text:
             self.edit(spread=Spread(hosts="Preferred"))
         elif "take it back" in text and self.model.record:
-            old = self.model.record.applied
-            self.edit(version=old.version, image=old.image, config=old.config)
+            self._take_back(text.partition("take it back. ")[2].partition(" ")[0])
         elif "version" in text and "is refused" in text and self.model.record:
             self.edit(version=self.model.record.accepted.version)
+
+    def _take_back(self, failing: str) -> None:
+        """Undo an update. If it has only changed the placement, the member fails for a reason of its own."""
+        old, spec = self.model.record.applied, self.model.spec
+        self.edit(version=old.version, image=old.image, config=old.config)
+        if self.model.spec == spec and spec.spread != old.spread and failing in self.model.pods:
+            faults.annotate(self, failing)
 
     def choose(self, way: str) -> None:
         """Take one of the ways that are offered beside the data of an earlier cluster."""

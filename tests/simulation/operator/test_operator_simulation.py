@@ -14,7 +14,7 @@ def test_the_invariants_hold_under_random_faults(first):
         live(Run(seed=seed))
 
 
-@pytest.mark.parametrize("seed", [123, 692, 1221])
+@pytest.mark.parametrize("seed", [123, 692, 881, 1221])
 def test_seeds_that_found_a_fault(seed):
     live(Run(seed=seed))
 

@@ -17,8 +17,9 @@ def stop_strays(cluster: Cluster) -> Step | None:
     in_use = {each.claim.name for each in cluster.replicas if each.claim}
     members = [each for each in cluster.world.pods if not (each.restore or each.is_terminating)]
     copies = {each.name for each in cluster.world.claims if cluster.is_copy(each)}
-    # The members of an earlier resource may serve until a person has decided about its volumes.
-    in_use |= {each.name for each in earlier_claims(cluster)}
+    # The members of an earlier resource may serve until a person has decided about all their volumes.
+    undecided = {each.incarnation for each in earlier_claims(cluster)}
+    in_use |= {each.claim for each in members if each.incarnation in undecided}
     strays = [
         each
         for each in members
