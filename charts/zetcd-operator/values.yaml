@@ -11,7 +11,7 @@ imagePullSecrets: []
 # One works, and the others wait for its Lease. Members need no operator to keep running.
 replicas: 2
 
-# Manage only the namespace of this release, and get permissions only there.
+# Manage only the namespace of this release, and read nothing else but nodes.
 ownNamespaceOnly: false
 
 waits:

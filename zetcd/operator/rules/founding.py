@@ -126,5 +126,6 @@ def _choices(cluster: Cluster, backup: Backup, found: dict[str, str]) -> str:
         text = f"restore {order.id} may be an old order, and {text}"
     if last:
         text += f" To restore the newest: {restore_command(cluster, {'cluster': last})}"
-    way = "carry it out" if order else "start empty"
-    return f"{text} To {way}: write another backup.to, or spec.foundBeside: {json.dumps(names)}"
+    # With another backup.to, an order that names no archive would read that one.
+    way = "carry it out: write" if order else "start empty: write another backup.to, or"
+    return f"{text} To {way} spec.foundBeside: {json.dumps(names)}"

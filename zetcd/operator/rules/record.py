@@ -131,7 +131,8 @@ def skipped_restore(cluster: Cluster) -> Step | None:
     if order is None or order.id != cluster.record.skipped:
         return None
     text = f"restore {order.id} is skipped: it came with the resource, and may be an old order"
-    return notice(State.STUCK, f"{text}. Remove spec.restore, or write it with a new id")
+    advice = "Remove spec.restore to keep the present data; with a new id, it replaces that data"
+    return notice(State.STUCK, f"{text}. {advice}")
 
 
 def drop_annotation(cluster: Cluster) -> Step | None:
