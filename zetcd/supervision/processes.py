@@ -95,12 +95,12 @@ class ProcessTable:
         return tuple(each for process in self.all() for each in process.reported_samples)
 
     def sample(self, now: float) -> None:
-        """Read the metrics of every process, so that percentages cover the last seconds."""
+        """Read the CPU time of every process, so that percentages cover the last seconds."""
         for _, _, sampler in self._own:
-            sampler.sample(now)
+            sampler.sample_cpu(now)
         for process in self._by_address.values():
             if process.sampler is not None:
-                process.sampler.sample(now)
+                process.sampler.sample_cpu(now)
 
     def statuses(
         self, addresses: Iterable[Address], policy: RestartPolicy, *, incarnation: int, now: float

@@ -14,7 +14,7 @@ class Ticker:
         """Tick every ``seconds`` from ``now`` on."""
         self.seconds = seconds
         self.due_at = now + seconds
-        #: So many of the next ticks need no wake-up.
+        #: This many of the next ticks need no wake-up.
         self.idle_ticks = 0
 
     def wake_at(self) -> float:

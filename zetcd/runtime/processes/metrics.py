@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from contextlib import suppress
 from pathlib import Path
 from typing import Final, NamedTuple
 
@@ -32,33 +33,37 @@ class ProcessSampler:
     def __init__(self, pid: int, now: float) -> None:
         """Watch the process ``pid``, which exists since ``now`` (monotonic seconds)."""
         self._pid = pid
-        self._sampled_at = now
+        self._sampled_at = self._cpu_at = now
         self._metrics = ProcessMetrics()
         self._memory_at = float("-inf")
 
+    def sample_cpu(self, now: float) -> None:
+        """Begin a new period for the CPU percentage. That costs a fraction of `sample`."""
+        seconds = now - self._cpu_at
+        if seconds < _PERCENT_SECONDS_MIN:
+            return
+        with suppress(psutil.Error):
+            times = psutil.Process(self._pid).cpu_times()
+            cpu_seconds = times.user + times.system
+            percent = max(0.0, 100 * (cpu_seconds - self._metrics.cpu_seconds) / seconds)
+            self._metrics = self._metrics._replace(cpu_percent=percent, cpu_seconds=cpu_seconds)
+            self._cpu_at = now
+
     def sample(self, now: float) -> ProcessMetrics:
         """Return the metrics of now; the last ones if the process is gone or it is too early."""
-        seconds = now - self._sampled_at
-        if seconds < _PERCENT_SECONDS_MIN:
+        if now - self._sampled_at < _PERCENT_SECONDS_MIN:
             return self._metrics
-        try:
+        self.sample_cpu(now)
+        with suppress(psutil.Error):
             process = psutil.Process(self._pid)
-            with process.oneshot():
-                times = process.cpu_times()
-                cpu_seconds = times.user + times.system
-                used = cpu_seconds - self._metrics.cpu_seconds
-                rss_bytes = process.memory_info().rss
-                self._metrics = ProcessMetrics(
-                    cpu_percent=max(0.0, 100 * used / seconds),
-                    cpu_seconds=cpu_seconds,
-                    rss_bytes=rss_bytes,
-                    memory_bytes=self._memory_bytes(now, rss_bytes),
-                    fds=process.num_fds(),
-                    threads=process.num_threads(),
-                )
-        except psutil.Error:
-            return self._metrics
-        self._sampled_at = now
+            rss_bytes = process.memory_info().rss
+            self._metrics = self._metrics._replace(
+                rss_bytes=rss_bytes,
+                memory_bytes=self._memory_bytes(now, rss_bytes),
+                fds=process.num_fds(),
+                threads=process.num_threads(),
+            )
+            self._sampled_at = now
         return self._metrics
 
     def _memory_bytes(self, now: float, rss_bytes: int) -> int:
