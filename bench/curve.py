@@ -33,11 +33,11 @@ RATES = {
     "kubernetes": (100, 250, 500, 700, 1000, 1500, 2100, *_HIGH_RATES),
     "put": (*EVERYDAY_RATES, *_HIGH_RATES),
 }
-#: A point lasts until about so many calls were made.
+#: A point lasts until about this many calls were made.
 _CALLS_MIN = 350
 _IDLE_SECONDS = 8.0
 #: Calls that may be under way, and their connections; the members share both equally.
-_WORKERS, _CONNECTIONS = 1998, 6
+_WORKERS, _CONNECTIONS = 900, 6
 
 
 class Setup(NamedTuple):
@@ -45,7 +45,7 @@ class Setup(NamedTuple):
 
     title: str
     members: int = 3
-    #: Added to each sync of so many members. The first one leads.
+    #: Added to each sync of this many members. The first one leads.
     delay_ms: int = 0
     slow_members: int = 0
 

@@ -14,6 +14,7 @@ import (
 	"encoding/json"
 	"fmt"
 	"os"
+	"runtime/debug"
 	"strconv"
 	"sync"
 	"time"
@@ -22,6 +23,8 @@ import (
 )
 
 func main() {
+	// With its small heap and many workers, the collector would take cores from the servers.
+	debug.SetGCPercent(1000)
 	if err := command(os.Args[1:]); err != nil {
 		fmt.Fprintln(os.Stderr, "loadgen:", err)
 		os.Exit(1)
