@@ -7,6 +7,7 @@ import os
 #: Reasons for which CI may skip a test: no package can remove them, or another command runs the test.
 ALLOWED = (
     "needs SeaweedFS: make test-s3",
+    "needs the compiled wheel",
     "in the dependency group bench",
     "this system refuses perf_event_open",
     "OpenSSL is built into this Python",
