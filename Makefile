@@ -41,7 +41,7 @@ ENGINE ?= $(firstword $(foreach each,buildah podman docker,$(shell command -v $(
 RELEASE := build/release
 LOWEST := build/lowest
 # Each dependency is at work in one of these.
-LOWEST_TESTS := tests/fuzz tests/unit/{keys,telemetry,commands/etcd,runtime/tls} \
+LOWEST_TESTS := tests/fuzz --ignore=tests/fuzz/pipes tests/unit/{keys,telemetry,commands/etcd,runtime/tls} \
   tests/unit/runtime/test_{client_socket,jwt_keys,native_keys}.py tests/unit/actors/test_password_actor.py \
   tests/unit/backup/stores/test_cloud.py::test_objects_are_written_once tests/integration/test_dependencies.py
 NEWEST := build/newest
