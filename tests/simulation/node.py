@@ -104,6 +104,8 @@ class DiskCopy(NamedTuple):
     disk: MemoryFileSystem
     #: The counter in the data directory.
     incarnation: int
+    #: Of the node: the disk had lost something already.
+    owes: Index = 0
 
 
 class SimulatedNode:
@@ -607,18 +609,18 @@ class SimulatedNode:
 
     def copied_disk(self) -> DiskCopy:
         """Return a copy of the disk, made at one moment."""
-        return DiskCopy(after_power_loss(self.disk, self._rng), self._incarnation)
+        return DiskCopy(after_power_loss(self.disk, self._rng), self._incarnation, self.owes)
 
     def put_back(self, copy: DiskCopy) -> None:
         """Replace what is on the disk of this machine, which is down, by what was there earlier."""
         self.world.note("old copy", self.name)
-        self.owes = durable_log(self).last_index
+        self.owes = durable_log(self).last_index or copy.owes
         self._take_disk(copy)
         self._invariants.disk_lost(self)
 
     def _take_disk(self, copy: DiskCopy) -> None:
         self.has_lost_disk = True
-        self.disk, self._incarnation = copy
+        self.disk, self._incarnation, _ = copy
         self.disk.observer = self._observe_disk
         self._is_removal_unseen = False
         self._store_file.lose_power()
