@@ -53,7 +53,8 @@ def test_slow_requests_are_told_of_without_their_values(tmp_path: Path) -> None:
     assert "secret" not in node.log()
     put = 'key:"slow-key" value_size:6'
     applied = [each for each in lines if each["event"] == "apply request took too long"]
-    assert f"put:<{put}>" in [each["request"] for each in applied]
+    # It may share its batch with the member's own first entries.
+    assert any(f"put:<{put}>" in each["request"] for each in applied)
     assert 'key:"native-key"' in [each["request"] for each in applied]
     stats = [each for each in lines if each["event"] == "request stats"]
     (found,) = [each for each in stats if each["request content"] == put]

@@ -37,9 +37,9 @@ from zetcd.client import Client
 from zetcd.errors import ZetcdError
 from zetcd.scalars import LeaseID, Revision
 
-#: Seconds of load before the fault, and how much of it there must be.
+#: Seconds of load before the fault; a slow machine has longer for this many answers.
 TRAFFIC_SECONDS: Final = 1.5
-TRAFFIC_PER_SECOND_MIN: Final = 50
+_TRAFFIC_ANSWERS_MIN: Final = 75
 #: Acknowledged writes at each member that show that it serves again.
 _WRITES_AFTER: Final = 5
 #: Seconds in which a cluster should serve again; longer is noted.
@@ -167,10 +167,16 @@ class _Round:
         # Not always at the same moment of the load.
         time.sleep(TRAFFIC_SECONDS + stage.rng.uniform(0.0, 0.3))
         stage.load.assert_well()
-        rate = stage.load.counters.successes / TRAFFIC_SECONDS
-        at_all = all(stage.load.writes_at(name) for name in stage.arena.members)
-        self._report.reason = f"{rate:.0f} operations/s before the fault"
-        return rate >= TRAFFIC_PER_SECOND_MIN / self._fault.slowdown and at_all
+        load, wanted = stage.load, _TRAFFIC_ANSWERS_MIN / self._fault.slowdown
+        self._report.reason = (
+            f"fewer than {wanted:.0f} answers before the fault, or a member without a write"
+        )
+        return stage.wait(
+            lambda: (
+                load.counters.successes >= wanted
+                and all(load.writes_at(name) for name in stage.arena.members)
+            )
+        )
 
     def _vary(self, stage: Stage) -> None:
         """Start the varied clients, and let them meet a healthy cluster first."""
