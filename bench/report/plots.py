@@ -106,7 +106,7 @@ def _latency_curves(points: Sequence[CurvePoint]) -> Figure:
     rows = -(-len(keys) // 3)
     figure = Figure(figsize=(10, 2.2 * rows + 0.7), layout="constrained")
     for place, (setup, kind) in enumerate(keys, 1):
-        axes = figure.add_subplot(rows, 3, place, xscale="log", yscale="log", ylim=(0.2, 200))
+        axes = figure.add_subplot(rows, 3, place, xscale="log", yscale="log", ylim=(0.2, 500))
         axes.set_title(f"{KINDS[kind]}, {SETUPS[setup].title}", fontsize=9)
         _latency_curve(axes, curves[setup, kind])
     figure.supxlabel(f"calls offered a second; the grey line is {LIMIT_MS:.0f} ms", fontsize=9)
