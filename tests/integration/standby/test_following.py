@@ -14,7 +14,7 @@ from zetcd.errors import ZetcdError
 from zetcd.gateway.etcd.proto import rpc_pb2 as pb
 from zetcd.messages.standby import StandbyQuery
 from zetcd.runtime.standby_socket import MemberSocket
-from zetcd.standby.source import Source
+from zetcd.standby.source import Source, SourceError
 from zetcd.utl.main import run as zetcdutl
 
 pytestmark = [pytest.mark.integration, pytest.mark.timeout(1800)]
@@ -61,6 +61,15 @@ def logs_in(node, user, password):
         return False
 
 
+def takes(etcd, puts):
+    """On a busy machine, etcd may let a write time out."""
+    try:
+        call(etcd, "KV/Put", pb.PutResponse, *puts)
+    except SourceError:
+        return False
+    return True
+
+
 def test_three_members_with_tls_and_users_are_followed(tmp_path):
     with (
         Etcd(tmp_path / "etcd", size=3, is_secure=True) as etcd,
@@ -72,7 +81,7 @@ def test_three_members_with_tls_and_users_are_followed(tmp_path):
         etcd.client.put(b"/a", b"1", lease=1)
         # Their deletion is one revision of several fragments.
         large = [pb.PutRequest(key=b"/%d" % n + bytes(200_000), lease=2) for n in range(12)]
-        call(etcd, "KV/Put", pb.PutResponse, *large)
+        wait_until(lambda: takes(etcd, large), "etcd has the large keys")
         call(etcd, "Lease/LeaseRevoke", pb.LeaseRevokeResponse, pb.LeaseRevokeRequest(ID=2))
         assert_equal(standby)
         wait_until(lambda: leases_of(node) == {1: 601, 3: 603}, "the leases are the source's")
