@@ -35,9 +35,6 @@ DELAYS_MS = (0, 10, 100, 1000)
 WHO = ("leader", "follower", "all")
 PUBLISHED_WHO = ("leader", "all")
 
-#: Each cluster of a round, with its workloads and their delays; None: the members are untouched.
-#: They differ in the instrument alone.
-_CLUSTERS = ((("put-1", None),), (("put-1", 0),))
 #: A rate that the instrument changes by more than this share is reported as distorted.
 _DISTORTION_MAX = 0.15
 #: A load is at least so many delays long: less would show only the first of them.
@@ -73,18 +70,10 @@ class SweepPlan:
 
 
 def sweep_workloads() -> list[Workload]:
-    """Return the workloads that a sweep measures in rounds."""
-    return [
-        replace(
-            BY_NAME[name],
-            name=delayed_name(name, delay_ms),
-            group=delayed_name(*cluster[0]),
-            is_native=False,
-            sync_delay_ms=delay_ms,
-        )
-        for cluster in _CLUSTERS
-        for name, delay_ms in cluster
-    ]
+    """Return the same workload on an untouched cluster, and on a slowed one with no delay."""
+    untouched = replace(BY_NAME["put-1"], group="put-1", is_native=False)
+    name = delayed_name(untouched.name, 0)
+    return [untouched, replace(untouched, name=name, group=name, sync_delay_ms=0)]
 
 
 def run_sweep(session: Session, plan: SweepPlan, options: Options) -> None:

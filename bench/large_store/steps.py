@@ -18,7 +18,7 @@ from typing import Final, NamedTuple
 
 from bench.large_store.member import STEP_SECONDS_MAX, Member, System
 from zetcd.client import AsyncClient, Client
-from zetcd.errors import ZetcdError
+from zetcd.errors import Timeout
 from zetcd.messages.kv import PutRequest, TxnRequest, TxnResponse
 
 #: Puts in one transaction while loading.
@@ -133,7 +133,7 @@ class Run:
                 self._say(f"churn, {done / total:.0%}", is_progress=done > 1)
                 keys = [_key(rng.randrange(self._keys)) for _ in range(_CHURN_PUTS)]
                 # Beside a compaction, a slow disk makes either system time out.
-                with suppress(ZetcdError):
+                with suppress(Timeout):
                     await asyncio.gather(*(client.put(k, rng.choice(self._values)) for k in keys))
                 if done % (total // _COMPACTIONS) == 0:
                     if earlier:
