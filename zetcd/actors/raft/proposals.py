@@ -14,7 +14,7 @@ from zetcd.runtime.mailbox import Address, Mailbox
 
 
 class Proposals:
-    """What was proposed in this turn. It leaves at its end."""
+    """The proposals of one turn; they leave together when it ends."""
 
     def __init__(self, mailbox: Mailbox, config: Config) -> None:
         """Start empty."""
