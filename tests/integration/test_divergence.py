@@ -135,26 +135,37 @@ def test_a_comparison_without_a_member_is_not_passed(cluster: Cluster) -> None:
     wait_passed(cluster)
 
 
+def compared_by_the_first(directory: Path) -> Cluster:
+    """Return a cluster in which nothing is found until the first member leads."""
+    checking = {each: f'corrupt-check-time = "{int(each == 0)}s"\n' for each in range(3)}
+    return Cluster(directory, extra_of={each: text + frequent() for each, text in checking.items()})
+
+
+def start_with_a_wrong_value(cluster: Cluster, odd: Node, leader: Node) -> None:
+    cluster.move_leader(leader)
+    with Client(odd.endpoint, timeout=10.0) as client:
+        client.put(b"key", b"right")
+    wait_until(lambda: has_digest(odd), "the digest has begun")
+    assert odd.stop() == 0
+    change_value(odd, b"right")
+    change_digest(odd, 1)
+    odd.start_serving()
+
+
+def hand_over(leader: Node, successor: Node) -> None:
+    with Client(leader.endpoint, timeout=10.0) as client:
+        client.move_leader(successor.config.member_id())
+
+
 def test_a_leader_that_differs_is_unfit_to_lead_and_refills_without_its_checkpoint(
     tmp_path: Path,
 ) -> None:
-    # Only the first member compares, so nothing is found until it leads.
-    checking = {each: f'corrupt-check-time = "{int(each == 0)}s"\n' for each in range(3)}
-    extra_of = {each: text + frequent() for each, text in checking.items()}
-    with Cluster(tmp_path, extra_of=extra_of) as cluster:
+    with compared_by_the_first(tmp_path) as cluster:
         odd, other, _ = cluster.nodes
-        cluster.move_leader(other)
-        with Client(odd.endpoint, timeout=10.0) as client:
-            client.put(b"key", b"right")
-        wait_until(lambda: has_digest(odd), "the digest has begun")
-        assert odd.stop() == 0
-        change_value(odd, b"right")
-        change_digest(odd, 1)
-        odd.start_serving()
+        start_with_a_wrong_value(cluster, odd, other)
         write_until_checkpoints(odd, 1, other.endpoint)
         assert settled_content(odd) != settled_content(other)
-        with Client(other.endpoint, timeout=10.0) as client:
-            client.move_leader(odd.config.member_id())
+        hand_over(other, odd)
         wait_until(lambda: events(odd, "damage repaired"), "it has repaired its store")
         # So short a repair can end before another member takes over.
         assert '"reason": "it repairs its store"' in odd.log()
@@ -187,3 +198,31 @@ def test_a_member_that_differs_after_a_replay_raises_the_alarm_and_keeps_its_log
     put_many(leader.endpoint, 1)
     wait_passed(cluster)
     assert settled_content(odd) == settled_content(leader)
+
+
+def test_a_leader_that_differs_and_a_copy_of_it_do_not_outvote_the_intact_member(
+    tmp_path: Path,
+) -> None:
+    with compared_by_the_first(tmp_path) as cluster:
+        odd, intact, copy = cluster.nodes
+        start_with_a_wrong_value(cluster, odd, intact)
+        copy.kill()
+        write_until_checkpoints(odd, 4, intact.endpoint)
+        hand_over(intact, odd)
+        copy.start_serving()
+        wait_until(lambda: alarms(odd) or events(intact, "damage found"), "they are compared")
+        assert events(copy, "snapshot fetched")
+        assert alarms(odd) == (AlarmMember(0, AlarmType.CORRUPT),)
+        assert not events(intact, "damage found")
+        # The manual's way out.
+        hand_over(odd, intact)
+        for each in (odd, copy):
+            each.kill()
+            shutil.rmtree(each.data_dir)
+            each.start_serving()
+        zetcdctl(intact, "alarm", "disarm")
+        cluster.move_leader(odd)
+        wait_until(lambda: checks(odd, "passed"), "a comparison passes")
+        with Client(copy.endpoint, timeout=10.0) as client:
+            assert client.get(b"key").kvs[0].value == b"right"
+        wait_until(lambda: not list(copy.data_dir.rglob("copied-*")), "the copy counts again")

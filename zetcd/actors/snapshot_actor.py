@@ -154,7 +154,7 @@ class SnapshotActor(Actor):
         self._held_revision: Revision | None = None
         config, clock, incarnation = setting.config, setting.clock, setting.mailbox.incarnation
         to_raft = partial(self.mailbox.send, RAFT)
-        self._add_proposers(setting, rng)
+        self._add_proposers(setting, rng, files)
         self._checkpointer = Checkpointer(
             config,
             files,
@@ -186,13 +186,14 @@ class SnapshotActor(Actor):
         )
         self.is_ready = True
 
-    def _add_proposers(self, setting: ActorSetting, rng: Random) -> None:
+    def _add_proposers(self, setting: ActorSetting, rng: Random, files: CheckpointFiles) -> None:
         """Make the parts that propose entries: comparison, compaction, and the watch over the quota."""
         config, clock, incarnation = setting.config, setting.clock, setting.mailbox.incarnation
         to_raft = partial(self.mailbox.send, RAFT)
         self._check = DivergenceCheck(
             config,
             incarnation,
+            files,
             clock=clock,
             rng=rng,
             send_to_raft=to_raft,

@@ -17,6 +17,10 @@ How it works
     Worked example, members 1, 2, 3, index 900, digests d1 d1 77: member 3 repairs its store. With digests d1 77 and
     member 3 away for two rounds nobody knows who is right: the alarm names member 0, as in etcd.
 
+A copy is no second opinion
+    A leader that differs passes its difference on in each snapshot, and the two would outvote an intact member. So a
+    member that has fetched a snapshot counts towards a majority only after it has agreed with one, or with all voters.
+
 A comparison that failed is not passed
     A member that did not answer, was behind for long, or does not know its digest at that index makes the round
     *failed*: counted, logged and shown separately. What the others answered is compared nevertheless.

@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-from collections import Counter
 from collections.abc import Collection, Sequence
 from dataclasses import dataclass
 from enum import Enum
@@ -42,6 +41,8 @@ class MemberHash(NamedTuple):
     users_hash: int = 0
     #: Auth revision of that; 0 = the member's version knows no users.
     users_revision: int = 0
+    #: As in `HashAnswer`.
+    is_copy: bool = False
 
 
 class Outcome(Enum):
@@ -75,22 +76,35 @@ def compare_hashes(hashes: Sequence[MemberHash], voters: Collection[NodeID]) -> 
         if each.users_revision:
             users.setdefault(each.users_revision, {})[each.member_id] = each.users_hash
     suspects: dict[NodeID, None] = {}
+    copies = [each.member_id for each in hashes if each.is_copy]
     for group in (*histories.values(), *users.values()):
-        suspects.update(dict.fromkeys(_suspects(group, voters)))
+        suspects.update(dict.fromkeys(_suspects(group, voters, copies)))
     if suspects:
         return Comparison(Outcome.DIFFERENT, tuple(sorted(suspects)))
     return Comparison(Outcome.EQUAL if len(histories) <= 1 else Outcome.INCOMPARABLE)
 
 
-def _suspects(group: _Hashes, voters: Collection[NodeID]) -> tuple[NodeID, ...]:
+def _suspects(
+    group: _Hashes, voters: Collection[NodeID], copies: Collection[NodeID]
+) -> tuple[NodeID, ...]:
     """Return who differs among hashes that can be compared."""
     if len(set(group.values())) == 1:
         return ()
-    votes = Counter(value for member_id, value in group.items() if member_id in voters)
-    for value, count in votes.items():
-        if count * 2 > len(voters):
-            return tuple(member_id for member_id, found in group.items() if found != value)
-    return (UNKNOWN_MEMBER,)
+    right = _right_hash(group, voters, copies)
+    if right is None:
+        return (UNKNOWN_MEMBER,)
+    return tuple(member_id for member_id, found in group.items() if found != right)
+
+
+def _right_hash(
+    group: _Hashes, voters: Collection[NodeID], copies: Collection[NodeID]
+) -> int | None:
+    """Return the hash of all voters, or of a majority without copies: those only repeat their source."""
+    for value in group.values():
+        holders = {each for each in voters if group.get(each) == value}
+        if len(holders) == len(voters) or len(holders.difference(copies)) * 2 > len(voters):
+            return value
+    return None
 
 
 class RoundResult(NamedTuple):
@@ -104,7 +118,7 @@ class RoundResult(NamedTuple):
     compared_count: int
     #: Where digests were compared; 0 = hashes of the history were.
     applied: Index = 0
-    #: Members with the hash of most voters.
+    #: Members with the hash that counts as right.
     agreeing: tuple[NodeID, ...] = ()
 
     @property
@@ -181,6 +195,7 @@ class Round:
                 answer.compact_revision,
                 answer.users_hash,
                 answer.users_revision,
+                answer.is_copy,
             )
         elif answer.progress is HashProgress.COMPACTED:
             asked.failure = _NO_DIGEST if self._index else _COMPACTED
@@ -222,8 +237,9 @@ class Round:
         hashes = [each.answer for each in self._asked.values() if each.answer is not None]
         failures = [(key, each.failure) for key, each in self._asked.items() if each.failure]
         comparison = compare_hashes(hashes, self._voters)
-        votes = Counter(each.hash for each in hashes if each.member_id in self._voters)
-        agreeing = [each.member_id for each in hashes if votes[each.hash] * 2 > len(self._voters)]
+        copies = [each.member_id for each in hashes if each.is_copy]
+        right = _right_hash({each.member_id: each.hash for each in hashes}, self._voters, copies)
+        agreeing = [each.member_id for each in hashes if each.hash == right]
         return RoundResult(
             self.revision, comparison, tuple(failures), len(hashes), self._index, tuple(agreeing)
         )

@@ -398,6 +398,8 @@ class HashAnswer(Message, frozen=True, tag=212):
     #: Over all users and roles, and the auth revision that it was made at; 0 = the member knows none.
     users_hash: int = 0
     users_revision: int = 0
+    #: ``hash`` is a digest, of a store that came as a snapshot and that no comparison has confirmed since.
+    is_copy: bool = False
 
 
 class MemberVersion(Message, frozen=True):

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Sequence
 
-from zetcd.actors.actor import GATEWAY_ROLES, RAFT, SNAPSHOT, WATCH, gateway_addresses
+from zetcd.actors.actor import GATEWAY_ROLES, SNAPSHOT, WATCH, gateway_addresses
 from zetcd.apply import Applier, ApplyOutput, ResultsDue
 from zetcd.config import Config
 from zetcd.errors import RequestTooManyRequests
@@ -55,9 +55,8 @@ class Answers:
         self.waits = [wait for wait in self.waits if wait[1] != gateway]
 
     def digest(self, query: DigestQuery) -> None:
-        """Tell a leader the digest at an index."""
-        answer = self._applier.digest.answer(query)
-        self._mailbox.send(SNAPSHOT if query.sender == query.to else RAFT, answer)
+        """Tell snapshot the digest at an index, for the leader."""
+        self._mailbox.send(SNAPSHOT, self._applier.digest.answer(query))
 
     def committed(self, output: ApplyOutput) -> bool:
         """Send the events and results of a transaction; return whether results wait for a compaction."""

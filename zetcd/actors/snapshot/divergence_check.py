@@ -13,6 +13,7 @@ from collections.abc import Callable
 from typing import Final
 
 import structlog
+from msgspec.structs import replace
 
 from zetcd.actors.snapshot.hash_jobs import HashJobs
 from zetcd.apply.alarms import load_alarms
@@ -40,6 +41,8 @@ from zetcd.metrics import sample
 from zetcd.mvcc.backend import Backend
 from zetcd.mvcc.state import load_state
 from zetcd.runtime.clock import Clock
+from zetcd.runtime.files.checkpoints import CheckpointFiles
+from zetcd.runtime.files.copy_marks import confirm_copy, is_copy
 from zetcd.scalars import Index, NodeID, Revision
 
 #: Seconds until the next try to open the store: apply has not made it yet.
@@ -65,6 +68,7 @@ class DivergenceCheck:
         self,
         config: Config,
         incarnation: int,
+        files: CheckpointFiles,
         *,
         clock: Clock,
         rng: RandomSource,
@@ -75,6 +79,7 @@ class DivergenceCheck:
         """Start as a follower."""
         self._node_id = config.member_id()
         self._origin = Origin(self._node_id, ActorRole.SNAPSHOT, 0, incarnation, config.start_id)
+        self._files = files
         self._jobs = HashJobs(clock)
         self._schedule = Schedule(config.corrupt_check_time, rng)
         self._send = send_to_raft
@@ -125,15 +130,18 @@ class DivergenceCheck:
         self._send(self._jobs.ask(query, now))
 
     def answer(self, answer: HashAnswer, now: float) -> None:
-        """Take a member's answer."""
-        if self._round is not None:
-            self._round.step(answer, now)
+        """Take another member's answer, or pass on the digest that this member's apply has named."""
+        if answer.sender == self._node_id:
+            answer = replace(answer, is_copy=is_copy(self._files))
+        self._deliver(answer, now)
 
     def result(self, result: DigestResult) -> None:
         """Take what a leader has found; report damage if that concerns this member."""
         self._comparisons.note(result)
         if result.is_passed:
             self._passed_time = int(time.time())
+        if result.is_complete and self._node_id in result.agreeing:
+            confirm_copy(self._files, result.index)
         suspect_from = dict(result.differing).get(self._node_id)
         if suspect_from is not None:
             suspect_from = max(suspect_from, self._comparisons.suspect_from(self._node_id))
@@ -236,11 +244,11 @@ class DivergenceCheck:
         self.result(DigestResult(self._node_id, self._node_id, *found, is_passed))
 
     def _deliver(self, answer: HashAnswer, now: float) -> None:
-        """Send a final answer without being asked again."""
-        if answer.to == self._node_id:
-            self.answer(answer, now)
-        else:
+        """Give an answer to the leader's round, here or there."""
+        if answer.to != self._node_id:
             self._send(answer)
+        elif self._round is not None:
+            self._round.step(answer, now)
 
     def _note(self, result: RoundResult) -> None:
         tally = self._schedule.tally

@@ -30,6 +30,7 @@ from zetcd.messages.snapshot import (
 )
 from zetcd.runtime.clock import Clock
 from zetcd.runtime.files.checkpoints import CheckpointFiles, Verification
+from zetcd.runtime.files.copy_marks import mark_copy
 from zetcd.runtime.files.durable import File
 from zetcd.runtime.files.incoming_checkpoint import IncomingCheckpoint
 from zetcd.runtime.peers.routes import Channel, inbound_path
@@ -267,6 +268,7 @@ class SnapshotTransfer:
             self._verifying = b""
             receiver.content_is_wrong(now)
             return
+        mark_copy(self._files, incoming.name.index)
         incoming.finish()
         self._fetched_count += 1
         self._log.info(

@@ -6,6 +6,7 @@ from random import Random
 
 from tests.doubles.backend import MemoryBackend
 from tests.doubles.clock import ManualClock
+from tests.doubles.files import MemoryFileSystem
 from zetcd.actors.snapshot.divergence_check import DivergenceCheck
 from zetcd.apply import Applier, ApplierOptions, Identity, initialise
 from zetcd.config import parse_config
@@ -28,6 +29,7 @@ from zetcd.messages.node import (
     Role,
 )
 from zetcd.messages.raft import EntryType, LogEntry
+from zetcd.runtime.files.checkpoints import CheckpointFiles
 
 NAMES = ("a", "b", "c")
 INITIAL = ",".join(f"{name}=tcp://127.0.0.1:{2380 + 10 * at}" for at, name in enumerate(NAMES))
@@ -57,9 +59,12 @@ class CheckedMember:
         self.sent: list[Message] = []
         self.damage: list[DamageFound] = []
         self.is_away = False
+        self.files = CheckpointFiles(MemoryFileSystem(), "/snap", config.cluster_id())
+        self.files.prepare()
         self.check = DivergenceCheck(
             config,
             5,
+            self.files,
             clock=cluster.clock,
             rng=Random(at),
             send_to_raft=self._send,
@@ -138,7 +143,8 @@ class CheckedCluster:
                 target.check.query(message, self.clock.now())
                 self._carry(target)
             elif isinstance(message, DigestQuery):
-                member.check.answer(target.applier.digest.answer(message), self.clock.now())
+                target.check.answer(target.applier.digest.answer(message), self.clock.now())
+                self._carry(target)
             elif isinstance(message, DigestResult):
                 target.check.result(message)
             else:

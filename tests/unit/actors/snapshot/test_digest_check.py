@@ -13,6 +13,7 @@ from zetcd.messages.kv import CompactionRequest, PutRequest
 from zetcd.mvcc.backend import Table
 from zetcd.mvcc.index_key import index_key
 from zetcd.mvcc.revision import record_key_of
+from zetcd.runtime.files.copy_marks import is_copy, mark_copy
 from zetcd.version import LOG_VERSION_DIGEST
 
 
@@ -89,6 +90,50 @@ def test_without_a_majority_nobody_is_repaired(cluster: CheckedCluster) -> None:
     cluster.run(2)
     assert [each.member_id for each in cluster.alarms] == [0]
     assert not any(each.damage for each in cluster.members)
+
+
+def test_a_copy_makes_no_majority_although_it_agreed_while_the_third_member_was_away(
+    cluster: CheckedCluster,
+) -> None:
+    diverge(cluster, 1)
+    mark_copy(cluster.members[2].files, cluster.index)
+    cluster.members[1].is_away = True
+    cluster.lead(0)
+    run_until(cluster, lambda: cluster.members[0].facts()["checks_failed"] == "1")
+    cluster.members[1].is_away = False
+    cluster.run(3)
+    assert [each.member_id for each in cluster.alarms] == [0]
+    assert not any(each.damage for each in cluster.members)
+
+
+@pytest.mark.parametrize("copies", [1, 2, 3])
+def test_copies_count_again_once_all_have_agreed(cluster: CheckedCluster, copies: int) -> None:
+    for member in cluster.members[:copies]:
+        mark_copy(member.files, cluster.index)
+    cluster.lead(0)
+    cluster.run(1)
+    diverge(cluster, 2)
+    run_until(cluster, lambda: cluster.members[2].damage)
+    assert cluster.alarms == []
+
+
+def test_a_copy_that_differs_from_the_majority_is_repaired(cluster: CheckedCluster) -> None:
+    diverge(cluster, 2)
+    mark_copy(cluster.members[2].files, cluster.index)
+    cluster.lead(0)
+    run_until(cluster, lambda: cluster.members[2].damage)
+    assert is_copy(cluster.members[2].files)
+
+
+def test_a_comparison_does_not_confirm_a_later_snapshot(cluster: CheckedCluster) -> None:
+    files = cluster.members[2].files
+    for index in (cluster.index, cluster.index + 1, cluster.index):
+        mark_copy(files, index)
+    cluster.lead(0)
+    cluster.run(1)
+    assert files.filesystem.list_names(files.directory) == [f"copied-{cluster.index + 1}"]
+    cluster.apply(PutRequest(b"later"))
+    run_until(cluster, lambda: not is_copy(files))
 
 
 def test_a_member_that_is_away_for_one_round_still_makes_the_majority(

@@ -232,7 +232,7 @@ def test_a_disk_that_fails_while_a_snapshot_arrives_ends_the_fetch_only(
     disk = bench.follower.disk
     disk.before_call = fail
     assert "No space left on device" in bench.run().error
-    assert disk.list_names(DIRECTORY) == []
+    assert set(disk.list_names(DIRECTORY)) <= {"copied-20"}, "that mark is empty"
     disk.before_call = None
     bench.follower.said.clear()
     assert bench.run() == SnapshotFetched(bench.offer)

@@ -1,0 +1,46 @@
+"""Remembers that a member's store comes from a peer's snapshot, until a comparison has confirmed it.
+
+The mark is an empty file ``copied-INDEX`` beside the checkpoints. `zetcd.divergence` says what it is for.
+"""
+
+from __future__ import annotations
+
+import re
+from contextlib import suppress
+from typing import Final
+
+from zetcd.runtime.files.checkpoints import CheckpointFiles
+from zetcd.scalars import Index
+
+_NAME: Final = re.compile(r"copied-([0-9]+)")
+
+
+def mark_copy(files: CheckpointFiles, index: Index) -> None:
+    """Note that the snapshot at ``index`` has come; durable when that gets its name."""
+    name, earlier = f"copied-{index}", _marks(files)
+    if not earlier:
+        files.filesystem.open(files.path(name), is_new=True).close()
+    elif max(earlier) < index:
+        files.filesystem.rename(files.path(earlier[max(earlier)]), files.path(name))
+
+
+def is_copy(files: CheckpointFiles) -> bool:
+    """Return whether a snapshot has come that is not confirmed."""
+    return bool(_marks(files))
+
+
+def confirm_copy(files: CheckpointFiles, index: Index) -> None:
+    """Note that the store was right at ``index``. That says nothing about a later snapshot."""
+    for marked, name in _marks(files).items():
+        if marked <= index:
+            # The next comparison tries again.
+            with suppress(OSError):
+                files.filesystem.unlink(files.path(name))
+
+
+def _marks(files: CheckpointFiles) -> dict[Index, str]:
+    try:
+        names = files.filesystem.list_names(files.directory)
+    except FileNotFoundError:
+        return {}
+    return {int(found[1]): name for name in names if (found := _NAME.fullmatch(name))}
