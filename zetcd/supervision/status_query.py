@@ -78,7 +78,7 @@ def _ask_at(name: str, path: Path, seconds: float, request: ControlRequest) -> N
         socket.connect(f"ipc://{path}")
         socket.send(msgspec.json.encode(request))
         if not socket.poll(int(seconds * 1000)):
-            return NodeReply(name, None, f"not running: no answer on {path}")
+            return NodeReply(name, None, f"not running, or paused: no answer on {path}")
         answer = socket.recv()
     try:
         return NodeReply(name, msgspec.json.decode(answer, type=NodeStatus))
