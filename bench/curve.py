@@ -95,7 +95,8 @@ def _points(blank: CurvePoint, options: Options) -> list[CurvePoint]:
                     break
                 points.append(measure_point(cluster, blank._replace(kind=kind, rate=rate), options))
                 options.say(_told(points[-1], options.rounds))
-        if cluster.leader() > 0:
+        cluster.wait_ready()
+        if cluster.leader() != 0:
             raise ClusterFailed("the leader changed")
     return [*idle, *chain(*curves.values())]
 
