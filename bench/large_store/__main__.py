@@ -3,14 +3,17 @@
 from __future__ import annotations
 
 import argparse
+import asyncio
 import sys
 import tempfile
-from collections.abc import Iterator
+from collections.abc import Iterator, Sequence
+from contextlib import ExitStack
+from itertools import product
 from pathlib import Path
 from typing import Final
 
 from bench.large_store.member import System
-from bench.large_store.steps import Costs, Plan, Run
+from bench.large_store.steps import Costs, Plan, Run, prepare
 from bench.peers.build import build_program
 from zetcd.health.text import table
 
@@ -52,12 +55,31 @@ def growth(sizes: tuple[int, int], small: Costs, large: Costs) -> Iterator[tuple
         yield _row(name, unit, large[at], small[at], target)
 
 
+def _compare(systems: Sequence[System], sizes: Sequence[int], plan: Plan, directory: Path) -> None:
+    runs: dict[tuple[int, str], Run] = {}
+    with ExitStack() as stack:
+        for keys, system in product(sizes, systems):
+            own = directory / f"{system.name}-{keys}"
+            own.mkdir()
+            run = runs[keys, system.name] = Run(system, keys, plan, own)
+            stack.callback(run.close)
+            run.start()
+        asyncio.run(prepare(list(runs.values())))
+        ours: dict[int, Costs] = {}
+        for keys in sizes:
+            ours[keys] = runs[keys, "zetcd"].measure()
+            rows = list(beside_etcd(keys, ours[keys], runs[keys, "etcd"].measure()))
+            if keys > sizes[0]:
+                rows += growth((sizes[0], keys), ours[sizes[0]], ours[keys])
+            print("\n".join(table(rows)), end="\n\n", flush=True)
+
+
 def main() -> int:
     """Run what the command line says."""
     parser = argparse.ArgumentParser(prog="python -m bench.large_store", description=__doc__)
     parser.add_argument("--values", type=int, nargs="+", default=[150_000, 1_500_000])
     parser.add_argument("--churn-seconds", type=float, default=1_800.0)
-    parser.add_argument("--rate", type=int, default=300, help="puts a second during churn")
+    parser.add_argument("--rate", type=int, default=100, help="puts a second during churn")
     parser.add_argument("--directory", type=Path, help="where the stores are made and removed")
     parser.add_argument("--bin", type=Path, default=Path(sys.executable).parent, help="of zetcd")
     given = parser.parse_args()
@@ -68,17 +90,8 @@ def main() -> int:
         System("zetcd", [str(given.bin / "zetcd"), "etcd"], [str(given.bin / "zetcdutl")]),
         System("etcd", [str(build_program("etcd"))], [str(build_program("etcdutl"))]),
     )
-    ours: dict[int, Costs] = {}
-    for keys in sorted(set(given.values)):
-        costs = []
-        for system in systems:
-            with tempfile.TemporaryDirectory(prefix="large-", dir=given.directory) as directory:
-                costs.append(Run(system, keys, plan, Path(directory)).measure())
-        ours[keys], least = costs[0], min(given.values)
-        rows = list(beside_etcd(keys, *costs))
-        if keys > least:
-            rows += growth((least, keys), ours[least], ours[keys])
-        print("\n".join(table(rows)), end="\n\n", flush=True)
+    with tempfile.TemporaryDirectory(prefix="large-", dir=given.directory) as directory:
+        _compare(systems, sorted(set(given.values)), plan, Path(directory))
     return 0
 
 

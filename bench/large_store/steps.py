@@ -18,13 +18,15 @@ from typing import Final, NamedTuple
 
 from bench.large_store.member import STEP_SECONDS_MAX, Member, System
 from zetcd.client import AsyncClient, Client
-from zetcd.errors import Timeout
-from zetcd.messages.kv import PutRequest, TxnRequest, TxnResponse
+from zetcd.client.requests import Request, Response
+from zetcd.errors import Compacted, Timeout, TimeoutDueToConnectionLost, UnknownOutcome
+from zetcd.messages.kv import CompactionRequest, PutRequest, TxnRequest
 
 #: Puts in one transaction while loading.
 _LOAD_PUTS: Final = 50
 #: Puts that are sent together during churn.
 _CHURN_PUTS: Final = 10
+_REPEATS_MAX: Final = 20
 _PROGRESS_SECONDS: Final = 10.0
 #: Kubernetes compacts six times in half an hour, each time at the revision of the time before.
 _COMPACTIONS: Final = 6
@@ -84,24 +86,62 @@ class Run:
         self._system, self._keys, self._plan, self._directory = system, keys, plan, directory
         self._values = pods()
         self._members = ExitStack()
+        self._first = self._member("first")
         self._next_progress = 0.0
+        self._quota_bytes = 0
+
+    def start(self) -> None:
+        """Start the member."""
+        self._first.start()
+        self._first.wait(lambda client: client.put(b"/serving", b""))
+
+    def close(self) -> None:
+        """End every member."""
+        self._members.close()
+
+    async def load(self) -> None:
+        """Put every key once."""
+        async with AsyncClient(self._first.client_url, timeout=600.0) as client:
+            for low in range(0, self._keys, _LOAD_PUTS):
+                self._say(f"loaded {low:,}", is_progress=True)
+                numbers = range(low, min(low + _LOAD_PUTS, self._keys))
+                puts = tuple(PutRequest(_key(n), self._values[n % _VALUES]) for n in numbers)
+                await self._write(client, TxnRequest(success=puts))
+            self._quota_bytes = (await client.status()).db_size_in_use
+
+    async def churn(self) -> None:
+        """Overwrite values and compact; then kill the member."""
+        rng, plan = Random(2), self._plan
+        pause = _CHURN_PUTS / plan.puts_per_second
+        total = max(_COMPACTIONS, int(plan.churn_seconds / pause))
+        began, earlier = time.monotonic(), 0
+        async with AsyncClient(self._first.client_url, timeout=600.0) as client:
+            for done in range(1, total + 1):
+                self._say(f"churn, {done / total:.0%}", is_progress=done > 1)
+                keys = [_key(rng.randrange(self._keys)) for _ in range(_CHURN_PUTS)]
+                puts = [PutRequest(key, rng.choice(self._values)) for key in keys]
+                await asyncio.gather(*(self._write(client, each) for each in puts))
+                if done % (total // _COMPACTIONS) == 0:
+                    if earlier:
+                        # An attempt that timed out may have compacted.
+                        with suppress(Compacted):
+                            await self._write(client, CompactionRequest(earlier))
+                    earlier = (await client.status()).header.revision
+                await asyncio.sleep(max(0.0, began + done * pause - time.monotonic()))
+        self._say(f"churn took {time.monotonic() - began:.0f} s")
+        await asyncio.to_thread(self._first.kill)
 
     def measure(self) -> Costs:
-        """Do all steps, and end every member."""
-        with self._members:
-            first = self._member("first")
-            first.start()
-            first.wait(lambda client: client.put(b"/serving", b""))
-            with first.client() as client:
-                self._load(client)
-                in_use = client.status().db_size_in_use
-            asyncio.run(self._churn(first))
-            files = (first.file_bytes(), first.file_bytes_max)
-            start, snapshot, catch_up = self._crash(first), self._save(first), self._join(first)
-            first.kill()
-            shutil.rmtree(first.data_dir)
-            restore = self._restore()
-            return Costs(in_use, *files, first.memory_bytes_max, start, catch_up, snapshot, restore)
+        """Do the steps that follow the churn, and remove all files."""
+        first = self._first
+        sizes = (self._quota_bytes, first.file_bytes(), first.file_bytes_max)
+        start, snapshot, catch_up = self._crash(first), self._save(first), self._join(first)
+        first.kill()
+        shutil.rmtree(first.data_dir)
+        restore = self._restore()
+        self.close()
+        shutil.rmtree(self._directory)
+        return Costs(*sizes, first.memory_bytes_max, start, catch_up, snapshot, restore)
 
     def _member(self, name: str) -> Member:
         history = int(self._plan.churn_seconds * self._plan.puts_per_second)
@@ -116,35 +156,18 @@ class Run:
             self._next_progress = time.monotonic() + _PROGRESS_SECONDS
             sys.stderr.write(f"{self._system.name}, {self._keys:,} values: {text}\n")
 
-    def _load(self, client: Client) -> None:
-        for low in range(0, self._keys, _LOAD_PUTS):
-            self._say(f"loaded {low:,}", is_progress=True)
-            numbers = range(low, min(low + _LOAD_PUTS, self._keys))
-            puts = tuple(PutRequest(_key(each), self._values[each % _VALUES]) for each in numbers)
-            client.call(TxnRequest(success=puts), TxnResponse, None)
-
-    async def _churn(self, member: Member) -> None:
-        rng, plan = Random(2), self._plan
-        pause = _CHURN_PUTS / plan.puts_per_second
-        total = max(_COMPACTIONS, int(plan.churn_seconds / pause))
-        began, earlier = time.monotonic(), 0
-        async with AsyncClient(member.client_url, timeout=600.0) as client:
-            for done in range(1, total + 1):
-                self._say(f"churn, {done / total:.0%}", is_progress=done > 1)
-                keys = [_key(rng.randrange(self._keys)) for _ in range(_CHURN_PUTS)]
-                # Beside a compaction, a slow disk makes either system time out.
-                with suppress(Timeout):
-                    await asyncio.gather(*(client.put(k, rng.choice(self._values)) for k in keys))
-                if done % (total // _COMPACTIONS) == 0:
-                    if earlier:
-                        await client.compact(earlier)
-                    earlier = (await client.status()).header.revision
-                await asyncio.sleep(max(0.0, began + done * pause - time.monotonic()))
+    async def _write(self, client: AsyncClient, request: Request) -> Response:
+        """Repeat a write that times out, as either system's may beside a compaction."""
+        for _ in range(_REPEATS_MAX):
+            try:
+                return await client.call_any(request)
+            except (Timeout, TimeoutDueToConnectionLost, UnknownOutcome) as error:
+                self._say(f"repeating a write: {error}")
+        return await client.call_any(request)
 
     def _crash(self, member: Member) -> float:
         """Return the cost of a start as after a crash of the operating system."""
         self._say("start after a crash")
-        member.kill()
         marker = member.data_dir / "db" / "trust"
         if marker.exists():
             marker.write_text("another-boot 0 0 0")
@@ -187,6 +210,12 @@ class Run:
         member.start()
         member.wait(self._has_all)
         return seconds + member.cpu_seconds()
+
+
+async def prepare(runs: Sequence[Run]) -> None:
+    """Load and churn all stores at once. No time is measured here, so they may share the machine."""
+    await asyncio.gather(*(run.load() for run in runs))
+    await asyncio.gather(*(run.churn() for run in runs))
 
 
 def _evict(paths: Iterable[Path]) -> None:
