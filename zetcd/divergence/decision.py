@@ -43,6 +43,9 @@ class Comparisons:
         if self._was_unclear:
             # A member that restarts may be back for the next round, and make a majority.
             return Decision() if result.failures and not was_unclear else Decision(alarms=suspects)
+        if UNKNOWN_MEMBER in named:
+            # A majority that has formed since may consist of copies. A person decides.
+            return Decision()
         unrepaired = tuple(each for each in suspects if self._repairs.get(each, 0) >= REPAIRS_MAX)
         # The count of repairs is lost at a restart, and the alarm is not.
         differing = [each for each in suspects if each not in unrepaired and each not in named]

@@ -99,10 +99,11 @@ def _suspects(
 def _right_hash(
     group: _Hashes, voters: Collection[NodeID], copies: Collection[NodeID]
 ) -> int | None:
-    """Return the hash of all voters, or of a majority without copies: those only repeat their source."""
+    """Return the hash of everybody, or of a majority without copies: those only repeat their source."""
+    is_unanimous = len(set(group.values())) == 1 and all(each in group for each in voters)
     for value in group.values():
-        holders = {each for each in voters if group.get(each) == value}
-        if len(holders) == len(voters) or len(holders.difference(copies)) * 2 > len(voters):
+        votes = sum(group.get(each) == value for each in voters if each not in copies)
+        if is_unanimous or votes * 2 > len(voters):
             return value
     return None
 

@@ -38,6 +38,11 @@ def asked(round_: Round, now: float) -> list[int]:
     return [query.to for query in round_.queries(now)]
 
 
+def test_a_voter_and_its_copy_do_not_outvote_a_learner() -> None:
+    hashes = [MemberHash(1, 7, 0), MemberHash(2, 7, 0, is_copy=True), MemberHash(3, 8, 0)]
+    assert compare_hashes(hashes, (1, 2)).suspects == (0,)
+
+
 def test_everybody_is_asked_and_asked_again_until_it_has_answered() -> None:
     round_ = begun()
     queries = round_.queries(10.0)

@@ -106,6 +106,17 @@ def test_a_copy_makes_no_majority_although_it_agreed_while_the_third_member_was_
     assert not any(each.damage for each in cluster.members)
 
 
+def test_under_an_alarm_that_names_nobody_a_majority_repairs_nobody(
+    cluster: CheckedCluster,
+) -> None:
+    diverge(cluster, 1)
+    cluster.apply(AlarmRequest(AlarmAction.ACTIVATE, 0, AlarmType.CORRUPT))
+    cluster.lead(0)
+    cluster.run(2)
+    assert cluster.members[0].facts()["checks_different"] != "0"
+    assert not any(each.damage for each in cluster.members)
+
+
 @pytest.mark.parametrize("copies", [1, 2, 3])
 def test_copies_count_again_once_all_have_agreed(cluster: CheckedCluster, copies: int) -> None:
     for member in cluster.members[:copies]:
