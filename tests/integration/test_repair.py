@@ -41,7 +41,8 @@ def shared(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Cluster]:
 def cluster(shared: Cluster) -> Cluster:
     """Its members remember no repair."""
     for node in shared.nodes:
-        shutil.rmtree(node.data_dir / "damaged", ignore_errors=True)
+        for parent in (node.data_dir, node.config.wal_dir):
+            shutil.rmtree(Path(parent, "damaged"), ignore_errors=True)
     return shared
 
 

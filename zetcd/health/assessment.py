@@ -8,6 +8,7 @@ from msgspec.structs import replace
 
 from zetcd.health.evidence import failures_of, reason_of
 from zetcd.health.findings import findings_of, is_leader_busy
+from zetcd.health.repairs import has_no_store, without_members
 from zetcd.health.roster import Roster, roster_of
 from zetcd.health.service import fitted
 from zetcd.health.standby import standby_of, standby_sentence
@@ -21,7 +22,7 @@ def assess(view: ClusterView, now: float) -> Verdict:
     """Return the verdict of the member that has this view; ``now`` is in seconds since 1970."""
     roster = roster_of(view)
     if not roster.voters:
-        return unknown(f"{printable(view.own.name)} is starting, and knows no members yet.")
+        return unknown(without_members(view.own))
     findings = findings_of(roster, now)
     writes = _writes(roster)
     counting = sum(each.counts for each in roster.members)
@@ -135,7 +136,7 @@ def _writes(roster: Roster) -> Writes:
     if not roster.has_quorum:
         # A leader that has not reported may hear members that the assessing one does not.
         return Writes.UNKNOWN if lead is None else Writes.STOPPED
-    if roster.is_stalled:
+    if roster.is_stalled or has_no_store(roster):
         return Writes.STOPPED
     is_refused = roster.alarms or roster.waits_for_keys or failures_of(roster, roster.own)
     return Writes.REFUSED if is_refused else Writes.WORK
@@ -189,6 +190,8 @@ def _failing(roster: Roster, writes: Writes) -> str:
     name, voters = printable(roster.own.name), len(roster.voters)
     if writes is Writes.REFUSED:
         return _refused(roster)
+    if has_no_store(roster):
+        return f"Writes through {name} are stopped. It reaches no member with an intact store."
     answering = sum(each.answers for each in roster.voters)
     reach = f"reaches {answering} of {counted(voters, 'voting member', 'voting members')}"
     if roster.voting_count < answering:

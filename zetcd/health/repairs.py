@@ -22,6 +22,20 @@ def is_repairing(member: MemberHealth, roster: Roster) -> bool:
     return report is not None and bool(report.condition.repair.part)
 
 
+def has_no_store(roster: Roster) -> bool:
+    """Return whether every voter that answers waits for the snapshot of another one."""
+    reports = [roster.reports.get(each.id) for each in roster.voters if each.answers]
+    return bool(reports) and all(each and each.condition.repair.wants_snapshot for each in reports)
+
+
+def without_members(own: MemberReport) -> str:
+    """Return why a member knows no members: their table is in its store."""
+    name, part = printable(own.name), printable(own.condition.repair.part)
+    if not part:
+        return f"{name} is starting, and knows no members yet."
+    return f"{name} repairs its damaged {part}, and knows no members. If no member serves, follow {_RUNBOOK}."
+
+
 def repair_findings(roster: Roster) -> Iterator[Finding]:
     """Yield a finding for each member that has found damage lately."""
     for member in roster.members:

@@ -14,6 +14,7 @@ from zetcd.errors import BadFrame
 from zetcd.health import Status, Writes, assess, most_informed
 from zetcd.health.replacement import Action, Order, next_move
 from zetcd.health.verdict import from_json
+from zetcd.messages.damage import RepairCondition
 from zetcd.messages.health import ClusterView, MemberReport
 
 STATES = (
@@ -93,6 +94,25 @@ def test_writes_are_not_said_to_work_while_the_leader_executes_a_long_entry():
         verdict = assess(replace(view, own=own), NOW)
         assert (verdict.writes, [each.code for each in verdict.findings]) == (writes, codes)
     assert verdict.summary.startswith("Writes wait.")
+
+
+def without_store(report):
+    repair, replace = RepairCondition("store", wants_snapshot=True), msgspec.structs.replace
+    return replace(report, condition=replace(report.condition, repair=repair))
+
+
+def test_writes_are_not_said_to_work_if_no_member_has_a_store():
+    view, replace = view_of(described("a leader\nb\nc down")), msgspec.structs.replace
+    view = replace(view, reports=tuple(map(without_store, view.reports)))
+    assert assess(view, NOW).writes is Writes.WORK
+    verdict = assess(replace(view, own=without_store(view.own)), NOW)
+    assert verdict.writes is Writes.STOPPED
+    assert "no member with an intact store" in verdict.summary
+
+
+def test_a_member_that_has_lost_the_member_table_with_its_store_names_the_way_out():
+    own = without_store(MemberReport(1, "a", "0.4.0"))
+    assert '"Damaged data"' in assess(ClusterView(1, own), NOW).summary
 
 
 def test_the_word_of_a_leader_counts_more_than_that_of_a_member_that_is_cut_off():

@@ -11,6 +11,7 @@ from __future__ import annotations
 import shutil
 from collections.abc import Sequence
 from contextlib import closing, suppress
+from itertools import groupby
 from pathlib import Path
 from typing import Final
 
@@ -26,6 +27,8 @@ from zetcd.wal.segment import SEGMENT_HEADER_BYTES, is_of_later_release
 DAMAGED_NAME: Final = "damaged"
 #: For this time the files of a finished repair are kept.
 _KEPT_SECONDS: Final = 7 * 86_400
+#: Of this many repairs of each part: a refill can bring the damage back, until the member gives up.
+_KEPT_REPAIRS: Final = 3
 
 
 def set_aside(files: FileSystem, directory: str, names: Sequence[str], target: str) -> None:
@@ -69,7 +72,8 @@ def remove_dispensable(parent: Path, now: float) -> list[Path]:
     Only while no repair is under way. Returns what was removed; ``now`` is in seconds since 1970.
     """
     kept = sorted(each for each in (parent / DAMAGED_NAME).glob("*-*") if each.is_dir())
-    newest = {each.name.partition("-")[0]: each for each in kept}.values()
+    parts = groupby(kept, lambda each: each.name.partition("-")[0])
+    newest = [each for _, repairs in parts for each in list(repairs)[-_KEPT_REPAIRS:]]
     removed = []
     for each in kept:
         is_old = each.stat().st_mtime < now - _KEPT_SECONDS

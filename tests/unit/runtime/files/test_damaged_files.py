@@ -114,7 +114,7 @@ def test_a_later_format_is_told_from_a_flipped_bit_in_the_version() -> None:
 
 
 def test_the_newest_files_of_each_part_are_kept_for_a_week(tmp_path: Path) -> None:
-    for name in ("store-1", "store-2", "checkpoint-1"):
+    for name in ("store-1", "store-2", "store-3", "store-4", "checkpoint-1"):
         (tmp_path / "damaged" / name).mkdir(parents=True)
     assert [each.name for each in remove_dispensable(tmp_path, time.time())] == ["store-1"]
-    assert len(remove_dispensable(tmp_path, time.time() + 8 * 86_400)) == 2
+    assert len(remove_dispensable(tmp_path, time.time() + 8 * 86_400)) == 4
