@@ -69,7 +69,7 @@ def log(puts: int) -> dict[str, float]:
     cursor = Cursor(4096, 1, 0)
 
     def batch() -> bytes:
-        draft = draft_batch(list(entries_records((entry,))))
+        draft = draft_batch(entries_records((entry,)))
         return batch_bytes(encode_batch(draft, cursor, last_index=1), 7)
 
     return {"batch of the log": cpu_us(batch) / puts}

@@ -95,17 +95,15 @@ class Batch(NamedTuple):
         return Cursor(header.offset + header.length, header.sequence + 1, header.chain)
 
 
-class BatchDraft(NamedTuple):
+class BatchDraft:
     """Records on their way into a batch, already encoded."""
 
-    records: Sequence[Record]
-    #: Records, padding, end mark.
-    body: bytes
-
-    @property
-    def length(self) -> int:
-        """Bytes that the whole batch will have."""
-        return BATCH_ALIGNMENT_BYTES + len(self.body)
+    def __init__(self, records: Sequence[Record], body: bytes) -> None:
+        """Take ``body``: the records, padding, and the end mark."""
+        self.records = records
+        self.body = body
+        #: Bytes that the whole batch will have.
+        self.length = BATCH_ALIGNMENT_BYTES + len(body)
 
 
 class Stop(IntEnum):
@@ -138,7 +136,7 @@ def start_of(segment: SegmentHeader) -> Cursor:
 def draft_batch(records: Sequence[Record]) -> BatchDraft:
     """Encode ``records`` into the body of a batch."""
     parts = [encode_record(record) for record in records]
-    used = sum(map(len, parts)) + len(END_MARK)
+    used = sum(len(part) for part in parts) + len(END_MARK)
     parts.append(_PADDING[-used % BATCH_ALIGNMENT_BYTES])
     parts.append(END_MARK)
     return BatchDraft(records, b"".join(parts))
@@ -149,21 +147,25 @@ def encode_batch(draft: BatchDraft, cursor: Cursor, *, last_index: Index, flags:
 
     ``last_index`` is that of the log after this batch.
     """
-    first_index = min((r.first_index for r in draft.records if type(r) is EntriesRecord), default=0)
+    first_index = 0
+    for record in draft.records:
+        if type(record) is EntriesRecord:
+            first_index = min(first_index or record.first_index, record.first_index)
     if _ZERO_SECTOR in draft.body:
         flags |= (
             zero_sectors(draft.body, cursor.offset + BATCH_ALIGNMENT_BYTES) << ZERO_SECTORS_SHIFT
         )
+    # By position: keywords make the call much slower.
     header = BatchHeader(
-        length=draft.length,
-        sequence=cursor.sequence,
-        offset=cursor.offset,
-        first_index=first_index,
-        last_index=last_index,
-        record_count=len(draft.records),
-        flags=flags,
-        previous_chain=cursor.chain,
-        chain=google_crc32c.extend(cursor.chain, draft.body),
+        draft.length,
+        cursor.sequence,
+        cursor.offset,
+        first_index,
+        last_index,
+        len(draft.records),
+        flags,
+        cursor.chain,
+        google_crc32c.extend(cursor.chain, draft.body),
     )
     return Batch(header, draft.body)
 

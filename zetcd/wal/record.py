@@ -173,16 +173,14 @@ def _decode_record(kind: int, body: bytes) -> Record:
     )
 
 
-def entries_records(entries: Sequence[LogEntry]) -> Iterator[EntriesRecord]:
-    """Yield one record for each run of ``entries`` with the same term."""
+def entries_records(entries: Sequence[LogEntry]) -> list[EntriesRecord]:
+    """Return one record for each run of ``entries`` with the same term."""
     if entries[0].term == entries[-1].term:
         # Terms never decrease along the log, so this is one run; almost always the case.
-        yield EntriesRecord(entries[0].index, entries[0].term, len(entries), encode(entries))
-        return
+        return [EntriesRecord(entries[0].index, entries[0].term, len(entries), encode(entries))]
     starts = [0, *(at for at in range(1, len(entries)) if entries[at].term != entries[at - 1].term)]
-    for start, end in pairwise([*starts, len(entries)]):
-        run = entries[start:end]
-        yield EntriesRecord(run[0].index, run[0].term, len(run), encode(run))
+    runs = [entries[start:end] for start, end in pairwise([*starts, len(entries)])]
+    return [EntriesRecord(run[0].index, run[0].term, len(run), encode(run)) for run in runs]
 
 
 def append_records(appends: Sequence[StorageAppend], hard_state: HardState | None) -> list[Record]:

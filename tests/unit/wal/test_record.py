@@ -78,7 +78,7 @@ def test_entries_that_differ_from_their_head_are_refused(record: EntriesRecord) 
 
 def test_entries_are_split_by_term() -> None:
     entries = (entry(1, 1), entry(2, 1), entry(3, 2), entry(4, 5), entry(5, 5))
-    records = list(entries_records(entries))
+    records = entries_records(entries)
     assert [(r.first_index, r.term, r.entries_count) for r in records] == [
         (1, 1, 2),
         (3, 2, 1),

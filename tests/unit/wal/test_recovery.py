@@ -17,7 +17,7 @@ START = start_of(SEGMENT)
 
 def batch_at(cursor: Cursor, size: int = 2000) -> tuple[Batch, bytearray]:
     entries = (LogEntry(EntryType.NORMAL, 1, 1, b"d" * size),)
-    draft = draft_batch(list(entries_records(entries)))
+    draft = draft_batch(entries_records(entries))
     batch = encode_batch(draft, cursor, last_index=1)
     return batch, bytearray(batch_bytes(batch, SEED))
 
@@ -100,7 +100,7 @@ def test_an_intact_header_that_does_not_continue_the_log_is_corruption() -> None
 
 def test_stored_zeros_do_not_make_a_flipped_bit_look_torn() -> None:
     entries = (LogEntry(EntryType.NORMAL, 1, 1, bytes(2000) + b"d" * 2000),)
-    batch = encode_batch(draft_batch(list(entries_records(entries))), START, last_index=1)
+    batch = encode_batch(draft_batch(entries_records(entries)), START, last_index=1)
     encoded = bytearray(batch_bytes(batch, SEED))
     encoded[3000] ^= 1
     assert classified(encoded)[0] is Tail.CORRUPT
