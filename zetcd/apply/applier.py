@@ -47,7 +47,7 @@ from zetcd.mvcc.compaction import CompactionStep, compact_step, is_compacting
 from zetcd.mvcc.hash import begin_live_hash, end_live_hash, note_compaction
 from zetcd.mvcc.key_count import KeyCounts
 from zetcd.mvcc.slices import SLICE_KEYS, Slicer
-from zetcd.mvcc.state import StoreState, load_state, save_state
+from zetcd.mvcc.state import StoreState, load_consistent_index, load_state, save_state
 from zetcd.mvcc.store import StoreWriter
 from zetcd.raft.membership import next_conf_state
 from zetcd.scalars import Index, NodeID, Revision
@@ -289,7 +289,7 @@ class Applier:
 
     def _check_continuity(self, transaction: WriteTransaction) -> None:
         """Refuse a store that a lost or misplaced page has set back: its tables would agree with each other."""
-        stored, applied = load_state(transaction).consistent_index, self.state.consistent_index
+        stored, applied = load_consistent_index(transaction), self.state.consistent_index
         if stored != applied:
             reason = f"the store is at index {stored}, but was at {applied}"
             raise transaction.table(Table.META).damaged(reason)

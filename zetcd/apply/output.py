@@ -1,8 +1,10 @@
-"""What one call of the applier hands to its actor."""
+"""What one call of the applier hands to its actor.
+
+What each transaction makes is a plain class: the constructor of a dataclass stays interpreted in a compiled wheel.
+"""
 
 from __future__ import annotations
 
-from dataclasses import dataclass, field
 from typing import NamedTuple
 
 from zetcd.messages.auth import AuthChange
@@ -38,59 +40,61 @@ class AuthChanging(NamedTuple):
     by: str
 
 
-@dataclass(slots=True)
 class ApplyCounts:
     """How much was done; for status and metrics."""
 
-    #: Entries that were executed.
-    entries: int = 0
-    #: Entries skipped because the store already held them.
-    entries_skipped: int = 0
-    #: Requests of all batches.
-    requests: int = 0
-    #: Requests answered with an error.
-    errors: int = 0
-    #: Requests by type, and those of them that were answered with an error.
-    kinds: dict[type[Message], int] = field(default_factory=dict)
-    failed_kinds: dict[type[Message], int] = field(default_factory=dict)
-    #: Changes of keys.
-    events: int = 0
-    #: Those that deleted a key.
-    deletes: int = 0
-    #: Transactions executed.
-    txns: int = 0
-    #: Leases granted, revoked (expired ones included), and expired.
-    leases_granted: int = 0
-    leases_revoked: int = 0
-    leases_expired: int = 0
-    #: Fences executed, and writes that did nothing because of one.
-    fences: int = 0
-    fenced: int = 0
+    def __init__(self) -> None:
+        """Start with nothing."""
+        #: Entries that were executed.
+        self.entries = 0
+        #: Entries skipped because the store already held them.
+        self.entries_skipped = 0
+        #: Requests of all batches.
+        self.requests = 0
+        #: Requests answered with an error.
+        self.errors = 0
+        #: Requests by type, and those of them that were answered with an error.
+        self.kinds: dict[type[Message], int] = {}
+        self.failed_kinds: dict[type[Message], int] = {}
+        #: Changes of keys.
+        self.events = 0
+        #: Those that deleted a key.
+        self.deletes = 0
+        #: Transactions executed.
+        self.txns = 0
+        #: Leases granted, revoked (expired ones included), and expired.
+        self.leases_granted = 0
+        self.leases_revoked = 0
+        self.leases_expired = 0
+        #: Fences executed, and writes that did nothing because of one.
+        self.fences = 0
+        self.fenced = 0
 
 
-@dataclass(slots=True)
 class ApplyOutput:
     """Everything that follows from one transaction; meant only after its commit."""
 
-    #: In log order; only batches whose origin is on this node.
-    results: list[ResultsDue] = field(default_factory=list)
-    #: For watch, in revision order. Those with very many changes are missing: watch reads them from the store.
-    revisions: list[RevisionEvents] = field(default_factory=list)
-    #: Membership changes applied, in log order.
-    conf_changes: list[ConfChange] = field(default_factory=list)
-    #: Those of them that were asked for on this node.
-    changes_due: list[ChangeDue] = field(default_factory=list)
-    #: The member table has changed (membership or attributes).
-    has_new_members: bool = False
-    #: The record of the cluster's role has changed.
-    has_new_role: bool = False
-    #: A standby has got the users of its source.
-    has_replayed_users: bool = False
-    #: What members have published, in log order.
-    publications: list[PublishRequest] = field(default_factory=list)
-    #: What has changed of users, roles, permissions and limits, in log order.
-    auth_changes: list[AuthChanging] = field(default_factory=list)
-    #: Revisions whose compaction was scheduled: call `Applier.compact_step` between batches until
-    #: done.
-    compactions: list[Revision] = field(default_factory=list)
-    counts: ApplyCounts = field(default_factory=ApplyCounts)
+    def __init__(self) -> None:
+        """Start with nothing."""
+        #: In log order; only batches whose origin is on this node.
+        self.results: list[ResultsDue] = []
+        #: For watch, in revision order. Those with very many changes are missing: watch reads them from the store.
+        self.revisions: list[RevisionEvents] = []
+        #: Membership changes applied, in log order.
+        self.conf_changes: list[ConfChange] = []
+        #: Those of them that were asked for on this node.
+        self.changes_due: list[ChangeDue] = []
+        #: The member table has changed (membership or attributes).
+        self.has_new_members = False
+        #: The record of the cluster's role has changed.
+        self.has_new_role = False
+        #: A standby has got the users of its source.
+        self.has_replayed_users = False
+        #: What members have published, in log order.
+        self.publications: list[PublishRequest] = []
+        #: What has changed of users, roles, permissions and limits, in log order.
+        self.auth_changes: list[AuthChanging] = []
+        #: Revisions whose compaction was scheduled: call `Applier.compact_step` between batches until
+        #: done.
+        self.compactions: list[Revision] = []
+        self.counts = ApplyCounts()

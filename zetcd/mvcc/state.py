@@ -50,6 +50,12 @@ def load_state(transaction: ReadTransaction | WriteTransaction) -> StoreState:
     return StoreState() if packed is None else unpack_state(packed)
 
 
+def load_consistent_index(transaction: ReadTransaction | WriteTransaction) -> Index:
+    """Return only that field of the state, which is quicker."""
+    packed = transaction.table(Table.META).get(STATE_KEY)
+    return 0 if packed is None else int(_STATE.unpack(packed)[0])
+
+
 def unpack_state(packed: bytes) -> StoreState:
     """Return the state that `pack_state` packed."""
     return StoreState(*_STATE.unpack(packed))

@@ -62,7 +62,9 @@ def test_a_slow_batch_names_what_was_in_it() -> None:
     results = ApplyResults(1, (msgspec.Raw(b"12345"),))
     structlog.reset_defaults()
     with capture_logs() as logs:
-        say_slow_apply(entries, ApplyOutput([ResultsDue(origin, results, 0)]), 1.5, 0.1)
+        output = ApplyOutput()
+        output.results.append(ResultsDue(origin, results, 0))
+        say_slow_apply(entries, output, 1.5, 0.1)
     assert logs == [
         {
             "event": "apply request took too long",

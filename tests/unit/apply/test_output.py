@@ -7,4 +7,4 @@ def test_outputs_are_independent_and_start_empty() -> None:
     first, second = ApplyOutput(), ApplyOutput()
     first.compactions.append(3)
     first.counts.errors += 1
-    assert second == ApplyOutput()
+    assert (second.compactions, second.counts.errors) == ([], 0)

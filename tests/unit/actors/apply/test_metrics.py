@@ -23,15 +23,9 @@ def test_counts_add_up() -> None:
     initialise(backend, Identity(1, 2), ())
     applier = Applier(backend, Lessor(), ApplierOptions(2))
     metrics = ApplyMetrics()
-    counts = ApplyCounts(
-        requests=9,
-        events=7,
-        deletes=2,
-        txns=3,
-        leases_granted=4,
-        leases_revoked=3,
-        leases_expired=1,
-    )
+    counts = ApplyCounts()
+    counts.requests, counts.events, counts.deletes, counts.txns = 9, 7, 2, 3
+    counts.leases_granted, counts.leases_revoked, counts.leases_expired = 4, 3, 1
     metrics.applied(counts, 0.05, is_slow=False)
     metrics.applied(counts, 0.2, is_slow=True)
     metrics.removed_records += 5
@@ -67,7 +61,8 @@ def samples_of(metrics: ApplyMetrics) -> tuple[Figure, ...]:
 def test_a_request_takes_its_part_of_the_batch() -> None:
     metrics = ApplyMetrics()
     kinds: dict[type[Message], int] = {PutRequest: 3, PublishRequest: 1}
-    counts = ApplyCounts(requests=4, kinds=kinds, failed_kinds={PutRequest: 1})
+    counts = ApplyCounts()
+    counts.requests, counts.kinds, counts.failed_kinds = 4, kinds, {PutRequest: 1}
     metrics.applied(counts, 0.4, is_slow=False)
     found, name = samples_of(metrics), "etcd_server_apply_duration_seconds"
     assert count_of(found, name, "v3", "Put", "true") == 2
