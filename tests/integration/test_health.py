@@ -148,8 +148,9 @@ def test_a_replacement_is_refused_interrupted_resumed_and_not_repeated(cluster):
         "node2",
     ]
     assert [each.id for each in removed] == [old_id]
-    again = control.run("member", "replace", "node2")
+    again = control.run(f"--endpoints={web(first)}", "member", "replace", "node2")
     assert (again.returncode, again.stderr[:13]) == (0, "Nothing to do")
+    assert f"zetcdctl --endpoints={web(first)} member replace node2 --even" in again.stderr
     with Client(third.endpoint, timeout=30) as client:
         assert client.get(b"kept").kvs[0].value == b"yes"
         assert client.member_list().members == members

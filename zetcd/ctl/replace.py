@@ -16,6 +16,7 @@ from zetcd.ctl.cli import Cli, command
 from zetcd.ctl.exits import CtlError, Exit, bad_arguments
 from zetcd.ctl.printer import MemberAdded, unsupported
 from zetcd.ctl.status import POLL_SECONDS, concluded, survey
+from zetcd.ctl.top import repeated_flags
 from zetcd.errors import (
     Code,
     LearnerNotReady,
@@ -68,7 +69,8 @@ def replace_member(
         raise unsupported(cli.flags.write_out)
     if len(arguments) != 1:
         raise bad_arguments("member replace needs one argument: the name or the ID of a member")
-    order = Order(arguments[0], _peer_urls(peer_urls), even_if_running)
+    program = " ".join(["zetcdctl", *repeated_flags(cli)])
+    order = Order(arguments[0], _peer_urls(peer_urls), even_if_running, program)
     replacement = _Replacement(cli, order, waits=not no_wait)
     try:
         replacement.run()
@@ -119,7 +121,8 @@ class _Replacement:
         """The command that resumes the replacement."""
         urls = ",".join(self._order.peer_urls)
         flags = [f"--peer-urls={urls}"] if urls else []
-        return printable(shlex.join(["zetcdctl", "member", "replace", self._order.target, *flags]))
+        arguments = printable(shlex.join([self._order.target, *flags]))
+        return f"{self._order.program} member replace {arguments}"
 
     def run(self) -> None:
         """Take step after step.

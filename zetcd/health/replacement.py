@@ -35,6 +35,8 @@ class Order(NamedTuple):
     #: Of the new member; empty = those of the old one.
     peer_urls: tuple[str, ...] = ()
     even_if_running: bool = False
+    #: Begins each command that is advised: without its flags, that could reach another cluster.
+    program: str = "zetcdctl"
 
 
 class Move(NamedTuple):
@@ -76,7 +78,7 @@ def next_move(
         ids = ", ".join(f"{each.id:x}" for each in current)
         return _refuse(f"several members have this name: give one of the ids {ids}")
     if current and not current[0].name:
-        return _refuse(f"it has never started: zetcdctl member remove {current[0].id:x}")
+        return _refuse(f"it has never started: {order.program} member remove {current[0].id:x}")
     if not current and not former:
         names = printable(", ".join(sorted(each.name for each in members if each.name)))
         return _refuse(f"no member has this name or id; the members are {names}")
@@ -107,7 +109,7 @@ def _of_voter(
     if health is None or len(verdict.members) != len(members):
         return _refuse("the members are being changed: try again")
     if health.answers and not order.even_if_running:
-        again = f"zetcdctl member replace {argument(health, verdict.members)} --even-if-running"
+        again = f"{order.program} member replace {argument(health, verdict.members)} --even-if-running"
         is_in_place = sorted(order.peer_urls or old.peer_urls) == sorted(old.peer_urls)
         if was_replaced and is_in_place and health.votes:
             return Move(Action.DONE, old, f"To replace it once more: {again}")
@@ -142,7 +144,7 @@ def _after_removal(
         urls = printable(",".join(learner.peer_urls))
         return _refuse(
             f"there is a learner at {urls}. If it is the new member, give --peer-urls={urls}; "
-            f"otherwise promote it, or: zetcdctl member remove {learner.id:x}"
+            f"otherwise promote it, or: {order.program} member remove {learner.id:x}"
         )
     if len(places) > 1:
         return _refuse("former members of this name had different peer URLs: give --peer-urls")
