@@ -182,7 +182,8 @@ class RepairPolicy:
         if self.ledger.gave_up:
             return Steps(
                 stop=f"damage was found more than {REPAIRS_MAX} times in a day, so this member gives up: "
-                f"its disk or its memory is bad. The last damage: {self.ledger.gave_up}"
+                "its disk or its memory is bad, unless the damage is from before an upgrade. "
+                f"The last damage: {self.ledger.gave_up}"
             )
         self._observe(seen, now)
         done = self._finish(seen)
