@@ -17,6 +17,7 @@ from __future__ import annotations
 
 import os
 import struct
+import sys
 from typing import Final
 
 import lmdb
@@ -25,6 +26,7 @@ from zetcd.errors import InvariantViolation
 from zetcd.runtime.files.disk_errors import no_room
 from zetcd.runtime.files.durable import room_for_copies
 from zetcd.runtime.lmdb.address_space import room_bytes
+from zetcd.runtime.lmdb.failures import damage
 
 _PAGE_HEADER_BYTES: Final = 16
 _NODE_HEADER: Final = struct.Struct("<HHHH")
@@ -49,9 +51,10 @@ def find_meta(descriptor: int, transaction_id: int, page_bytes: int) -> bytes | 
     Two commits later it is; a caller that has just begun the transaction begins another one.
     """
     for page_number in (0, 1):
-        meta = os.pread(descriptor, page_bytes, page_number * page_bytes)
+        meta = _read(descriptor, page_bytes, page_number * page_bytes)
         (meta_transaction,) = _WORD.unpack_from(meta, _TRANSACTION_OFFSET)
-        assert int.from_bytes(meta[16:20], "little") == _MAGIC, "not a meta page of LMDB"
+        if int.from_bytes(meta[16:20], "little") != _MAGIC:
+            raise damage(f"page {page_number} is not a meta page")
         if meta_transaction == transaction_id:
             return meta
     return None
@@ -75,20 +78,34 @@ def free_pages(descriptor: int, transaction_id: int, page_bytes: int) -> int:
         descriptor: Of the file.
         transaction_id: Of a read transaction that is open; its id says which meta page counts.
         page_bytes: Size of a page.
+
+    Raises:
+        lmdb.CorruptedError: the file is damaged.
     """
     meta = find_meta(descriptor, transaction_id, page_bytes)
     if meta is None:
         return 0
     (root,) = _WORD.unpack_from(meta, _FREE_ROOT_OFFSET)
-    return _count(descriptor, root, page_bytes, _DEPTH_MAX)
+    try:
+        return _count(descriptor, root, page_bytes, _DEPTH_MAX)
+    except struct.error:
+        raise damage("the tree of free pages has a node outside its page") from None
+
+
+def _read(descriptor: int, size: int, offset: int) -> bytes:
+    content = os.pread(descriptor, size, offset) if offset + size <= sys.maxsize else b""
+    if len(content) < size:
+        raise damage(f"the file ends before byte {offset + size}")
+    return content
 
 
 def _count(descriptor: int, page_number: int, page_bytes: int, depth: int) -> int:
     """Return the sum of the list lengths in a subtree."""
     if page_number == _NO_PAGE:
         return 0
-    assert depth > 0, "tree of free pages has a cycle"
-    page = os.pread(descriptor, page_bytes, page_number * page_bytes)
+    if not depth:
+        raise damage("the tree of free pages has a cycle")
+    page = _read(descriptor, page_bytes, page_number * page_bytes)
     flags, lower = struct.unpack_from("<HH", page, 10)
     total = 0
     for position in range(_PAGE_HEADER_BYTES, lower, 2):
@@ -100,10 +117,11 @@ def _count(descriptor: int, page_number: int, page_bytes: int, depth: int) -> in
             child = low | high << 16 | node_flags << 32
             total += _count(descriptor, child, page_bytes, depth - 1)
             continue
-        assert flags & _LEAF_PAGE, "neither branch nor leaf"
+        if not flags & _LEAF_PAGE:
+            raise damage(f"page {page_number} is neither a branch nor a leaf")
         (word,) = _WORD.unpack_from(page, data)
         if node_flags & _BIG_DATA:
-            big = os.pread(descriptor, 8, word * page_bytes + _PAGE_HEADER_BYTES)
+            big = _read(descriptor, 8, word * page_bytes + _PAGE_HEADER_BYTES)
             (word,) = _WORD.unpack(big)
         total += word
     return total

@@ -35,6 +35,23 @@ def test_big_values_leave_their_pages_free(tmp_path: Path) -> None:
     environment.close()
 
 
+@pytest.mark.parametrize("kept_pages", [0, 2])
+@pytest.mark.parametrize("filling", [b"", b"\xff", b"\x01", b"\x04"])
+def test_pages_that_are_cut_off_or_overwritten_are_damage(
+    tmp_path: Path, kept_pages: int, filling: bytes
+) -> None:
+    with lmdb.open(str(tmp_path), sync=False) as environment:
+        for value in (b"a", b"b", b"c"):
+            with environment.begin(write=True) as transaction:
+                transaction.put(b"key", value)
+        last, page_bytes = environment.info()["last_txnid"], environment.stat()["psize"]
+    path = tmp_path / "data.mdb"
+    content = path.read_bytes()
+    path.write_bytes(content[: kept_pages * page_bytes] + filling * len(content))
+    with path.open("rb") as file, pytest.raises(lmdb.CorruptedError):
+        free_pages(file.fileno(), last, page_bytes)
+
+
 def test_a_tree_of_many_small_lists_is_added_up(tmp_path: Path) -> None:
     environment = lmdb.open(str(tmp_path), map_size=1 << 26, sync=False)
     with environment.begin(write=True) as transaction:
