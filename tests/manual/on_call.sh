@@ -16,6 +16,7 @@ zetcdctl help member add
 zetcdctl status --wait 10s --check || [ $? = 20 ]
 zetcdctl overview | says node3
 zetcdctl endpoint status --cluster -w table | says node3
+zetcdctl endpoint hashkv --cluster | says node3
 zetcdctl member update node2 --peer-urls=https://node2:2380
 zetcdctl move-leader node2
 zetcdctl defrag --command-timeout=10m
@@ -27,6 +28,7 @@ revision=$(zetcdctl put /orders/1 book --lease "$lease" -w fields | sed -n 's/^"
 zetcdctl lease timetolive --keys "$lease" | says /orders/1
 (cd /etc/zetcd && zetcdctl --endpoints tcp://node2:2382 --cacert members.pub --cert alice.pub --key alice.key put --ttl 600 /orders/2 pen)
 zetcdctl children /orders/ | says /orders/2
+zetcdctl get '' --prefix --consistency=s | says greeting
 zetcdctl lease revoke "$lease"
 zetcdctl history /orders/1 | says created
 zetcdctl get --prefix /orders/ --rev "$revision" | says book

@@ -109,7 +109,9 @@ def _of_voter(
     if health is None or len(verdict.members) != len(members):
         return _refuse("the members are being changed: try again")
     if health.answers and not order.even_if_running:
-        again = f"{order.program} member replace {argument(health, verdict.members)} --even-if-running"
+        again = (
+            f"{order.program} member replace {argument(health, verdict.members)} --even-if-running"
+        )
         is_in_place = sorted(order.peer_urls or old.peer_urls) == sorted(old.peer_urls)
         if was_replaced and is_in_place and health.votes:
             return Move(Action.DONE, old, f"To replace it once more: {again}")

@@ -375,7 +375,6 @@ class HashQuery(Message, frozen=True, tag=211):
 class HashProgress(IntEnum):
     """How far the answer to a `HashQuery` is."""
 
-    #: Being computed.
     WORKING = 0
     #: The revision is not there yet.
     BEHIND = 1

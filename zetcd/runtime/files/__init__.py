@@ -7,6 +7,7 @@ How it works
     `synced_end` notes how far it has been durable, and `damaged_files` moves damaged files aside.
     `log_tail` reads it beside a running member, and `archive_hold` keeps it until it is archived.
     `checkpoints` and `incoming_checkpoint` keep copies of the store, which `checkpoint_tables` writes and loads.
+    `copy_marks` remembers that the store came from a peer.
     `runtime_directory` holds the actors' sockets;
     `given_directories` checks existing directories, and `etcd_files` recognises the files of an etcd.
     `stamps` notices when log, store and checkpoints do not belong together.
