@@ -220,6 +220,9 @@ def test_a_leader_that_differs_and_a_copy_of_it_do_not_outvote_the_intact_member
             each.kill()
             shutil.rmtree(each.data_dir)
             each.start_serving()
+            wait_until(
+                lambda each=each: each.actor("raft-0").facts.get("log") == "counts", "it votes"
+            )
         zetcdctl(intact, "alarm", "disarm")
         cluster.move_leader(odd)
         wait_until(lambda: checks(odd, "passed"), "a comparison passes")
