@@ -51,7 +51,7 @@ def load_state(transaction: ReadTransaction | WriteTransaction) -> StoreState:
 
 
 def load_consistent_index(transaction: ReadTransaction | WriteTransaction) -> Index:
-    """Return only that field of the state, which is quicker."""
+    """Return the index of the last applied entry; quicker than `load_state`."""
     packed = transaction.table(Table.META).get(STATE_KEY)
     return 0 if packed is None else int(_STATE.unpack(packed)[0])
 

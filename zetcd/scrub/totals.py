@@ -16,7 +16,7 @@ from zetcd.mvcc.key_blocks import (
     UNCOUNTED,
     live_count,
 )
-from zetcd.mvcc.state import load_state
+from zetcd.mvcc.state import load_consistent_index, load_state
 from zetcd.mvcc.usage import Usage, Use
 from zetcd.scalars import Revision
 from zetcd.scrub.rows import Check, Finding, Walk
@@ -101,7 +101,7 @@ class Counts(Check):
 def _are_counts_current(transaction: ReadTransaction) -> bool:
     """Return whether anybody believes the counts: version 0.1.0 writes without them."""
     packed = transaction.table(Table.META).get(COUNTED_AT_KEY)
-    index = load_state(transaction).consistent_index
+    index = load_consistent_index(transaction)
     return packed is not None and COUNTED_AT.unpack(packed)[0] == index
 
 

@@ -31,7 +31,7 @@ from zetcd.messages.node import Figure
 from zetcd.messages.raft import LogEntry
 from zetcd.metrics import sample
 from zetcd.mvcc.backend import Backend, Table
-from zetcd.mvcc.state import load_state
+from zetcd.mvcc.state import load_consistent_index
 from zetcd.runtime.lmdb.encoded_table import ENCRYPTED_TABLES, EncodedTable
 from zetcd.scalars import Index
 
@@ -142,7 +142,7 @@ class StoreEncryption:
             self._total_count = sum(transaction.table(each).count() for each in ENCRYPTED_TABLES)
             if not self._total_count:
                 noted = (key_id,)
-                keep_only_key(transaction, key_id, load_state(transaction).consistent_index)
+                keep_only_key(transaction, key_id, load_consistent_index(transaction))
         self._keys.use(key_id)
         self._done_count, self._next_key = 0, b""
         self._tables = [] if noted == (key_id,) else list(ENCRYPTED_TABLES)
@@ -183,7 +183,7 @@ class StoreEncryption:
             )
             return
         with self._backend.write() as transaction:
-            keep_only_key(transaction, self._keys.current, load_state(transaction).consistent_index)
+            keep_only_key(transaction, self._keys.current, load_consistent_index(transaction))
         if self._keys.current == CLEAR:
             self._log.warning("the store is now unencrypted, as the key file asks")
             return

@@ -24,7 +24,7 @@ from zetcd.messages.damage import DamageFound, Part
 from zetcd.messages.snapshot import CheckpointMark, CheckpointMarked, CheckpointsKept, LogSize
 from zetcd.metrics import Histogram
 from zetcd.mvcc.history import HistoryReader
-from zetcd.mvcc.state import load_state
+from zetcd.mvcc.state import load_consistent_index
 from zetcd.runtime.clock import Clock
 from zetcd.runtime.files.archive_hold import wanted_checkpoint
 from zetcd.runtime.files.checkpoint_tables import CheckpointSource
@@ -195,7 +195,7 @@ class Checkpointer:
         if size is None:
             return
         with store.read() as transaction:
-            self._applied_index = load_state(transaction).consistent_index
+            self._applied_index = load_consistent_index(transaction)
             version = load_cluster_version(transaction)[0]
             if awaits_conversion(transaction):
                 # A downgrade takes the next checkpoint for one that the previous release can read.

@@ -23,7 +23,7 @@ from zetcd.errors import Compacted
 from zetcd.etcd_snapshot import Export
 from zetcd.messages.node import SnapshotPart, SnapshotRead
 from zetcd.mvcc.history import HistoryReader
-from zetcd.mvcc.state import load_state
+from zetcd.mvcc.state import load_consistent_index, load_state
 from zetcd.runtime.clock import Clock
 from zetcd.runtime.files.checkpoint_tables import CheckpointSource
 from zetcd.runtime.files.checkpoints import SLICE_BYTES, CheckpointFiles
@@ -73,7 +73,7 @@ class _Backup:
 
 def _index_of(source: CheckpointSource) -> Index:
     with source.read() as transaction:
-        return load_state(transaction).consistent_index
+        return load_consistent_index(transaction)
 
 
 def _slices(

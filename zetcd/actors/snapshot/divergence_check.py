@@ -39,7 +39,7 @@ from zetcd.messages.node import (
 )
 from zetcd.metrics import sample
 from zetcd.mvcc.backend import Backend
-from zetcd.mvcc.state import load_state
+from zetcd.mvcc.state import load_consistent_index, load_state
 from zetcd.runtime.clock import Clock
 from zetcd.runtime.files.checkpoints import CheckpointFiles
 from zetcd.runtime.files.copy_marks import confirm_copy, is_copy
@@ -174,7 +174,7 @@ class DivergenceCheck:
         if not self._is_leading or not self._is_on or backend is None:
             return
         with backend.read() as transaction:
-            digest = load_digest(transaction, load_state(transaction).consistent_index)
+            digest = load_digest(transaction, load_consistent_index(transaction))
             is_alone = len(load_members(transaction)) < _MEMBERS_MIN
         self._schedule.follow(now, has_digest=digest is not None)
         if digest is None or digest.is_complete or is_alone:
@@ -278,7 +278,7 @@ class DivergenceCheck:
         """Propose the alarms that are not on yet; one that is lost is proposed by the next round."""
         with backend.read() as transaction:
             active = load_alarms(transaction)
-            digest = load_digest(transaction, load_state(transaction).consistent_index)
+            digest = load_digest(transaction, load_consistent_index(transaction))
         if digest is not None and 0 < index < digest.begin_index:
             # The alarm was turned off during the round.
             return
