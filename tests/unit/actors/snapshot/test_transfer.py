@@ -232,7 +232,7 @@ def test_a_disk_that_fails_while_a_snapshot_arrives_ends_the_fetch_only(
     disk = bench.follower.disk
     disk.before_call = fail
     assert "No space left on device" in bench.run().error
-    assert set(disk.list_names(DIRECTORY)) <= {"copied-20"}, "that mark is empty"
+    assert disk.list_names(DIRECTORY) == ([] if call in ("open", "pwrite") else ["copied-20"])
     disk.before_call = None
     bench.follower.said.clear()
     assert bench.run() == SnapshotFetched(bench.offer)
