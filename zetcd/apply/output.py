@@ -1,6 +1,6 @@
 """What one call of the applier hands to its actor.
 
-What each transaction makes is a plain class: the constructor of a dataclass stays interpreted in a compiled wheel.
+Each transaction makes an output, so it is a plain class: a compiled wheel interprets a dataclass's constructor.
 """
 
 from __future__ import annotations

@@ -17,7 +17,7 @@ How it works
     Worked example, members 1, 2, 3, index 900, digests d1 d1 77: member 3 repairs its store. With digests d1 77 and
     member 3 away for two rounds nobody knows who is right: the alarm names member 0, as in etcd.
 
-A copy is no second opinion
+Members that have fetched a snapshot
     A leader that differs passes its difference on in each snapshot, and the two would outvote an intact member. So a
     member that has fetched a snapshot counts towards a majority only after it has agreed with one, or with all voters.
 

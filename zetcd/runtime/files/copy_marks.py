@@ -16,7 +16,7 @@ _NAME: Final = re.compile(r"copied-([0-9]+)")
 
 
 def mark_copy(files: CheckpointFiles, index: Index) -> None:
-    """Note that the snapshot at ``index`` has come; durable when that gets its name."""
+    """Note that the snapshot at ``index`` has come. `CheckpointFiles.give_name` makes the mark durable."""
     name, earlier = f"copied-{index}", _marks(files)
     if not earlier:
         files.filesystem.open(files.path(name), is_new=True).close()
