@@ -114,6 +114,9 @@ def test_the_buffer_outlasts_a_compaction_and_a_source_that_does_not_fit_is_name
         try:
             standby.start_replicator()
             wait_until(lambda: "watching" in replicator.log(), "the replicator buffers")
+            # etcd syncs new watchers every 100 ms. A compaction before that would cancel this one.
+            synced = "\netcd_debugging_mvcc_slow_watcher_total 0\n"
+            wait_until(lambda: synced in metrics(member), "etcd has synced the watcher")
             etcd.client.put(b"/a", b"1")
             snapshot = etcd.save(tmp_path / "seed.db")
             same = ["--name", member.name, "--initial-advertise-peer-urls", member.peer_url]
