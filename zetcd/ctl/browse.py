@@ -15,8 +15,8 @@ from zetcd.api.sizes import Largest
 from zetcd.ctl.cli import Cli, command, emit, raw_bytes
 from zetcd.ctl.du_text import du_lines, key_text, progress_text
 from zetcd.ctl.printer import unsupported
-from zetcd.ctl.status import POLL_SECONDS, with_flags
-from zetcd.ctl.top import repeated_flags
+from zetcd.ctl.status import POLL_SECONDS, with_program
+from zetcd.ctl.top import program_of
 from zetcd.errors import Code, NotCapable, UnknownMessage, ZetcdError
 from zetcd.health.overview import Overview, from_json
 from zetcd.health.overview_text import overview_text
@@ -81,7 +81,7 @@ def overview(cli: Cli) -> None:
     if is_json:
         emit(msgspec.json.encode(found) + b"\n")
         return
-    verdict = with_flags(found.verdict, repeated_flags(cli))
+    verdict = with_program(found.verdict, program_of(cli))
     emit(overview_text(msgspec.structs.replace(found, verdict=verdict)).encode())
 
 
@@ -208,7 +208,7 @@ def du(cli: Cli, *, prefix: bytes, separator: bytes, limit: int, consistency: st
         }
         emit(msgspec.json.encode(found) + b"\n")
     else:
-        emit(_lines(du_lines(largest, separator, list(repeated_flags(cli)))))
+        emit(_lines(du_lines(largest, separator, program_of(cli))))
 
 
 def _show_progress(text: str) -> None:

@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-from collections.abc import Sequence
 from typing import Final
 
 from zetcd.api.sizes import Largest, size_of
@@ -36,8 +35,8 @@ def progress_text(total: ChildSize, keys_left: int) -> str:
     return f"{percent} %: {counted(total.keys, 'key', 'keys')}, {size_text(size_of(total))} so far"
 
 
-def du_lines(largest: Largest, separator: bytes, flags: Sequence[str] = ()) -> list[str]:
-    """Return the table, and the command that looks into the largest child; ``flags`` reach the cluster."""
+def du_lines(largest: Largest, separator: bytes, program: str = "zetcdctl") -> list[str]:
+    """Return the table, and the command of ``program`` that looks into the largest child."""
     total, children = largest.total, largest.children
     if not children:
         where = f" begins with {key_text(total.key)}" if total.key else " exists"
@@ -56,7 +55,7 @@ def du_lines(largest: Largest, separator: bytes, flags: Sequence[str] = ()) -> l
     ]
     first = children[0]
     if first.is_prefix and first.key != total.key and separator and first.key.endswith(separator):
-        lines += _next_step(first, separator, flags)
+        lines += _next_step(first, separator, program)
     return lines
 
 
@@ -76,8 +75,8 @@ def _cells(child: ChildSize, whole: int) -> tuple[str, ...]:
     )
 
 
-def _next_step(child: ChildSize, separator: bytes, flags: Sequence[str]) -> list[str]:
-    words = ["zetcdctl", *flags, "du"]
+def _next_step(child: ChildSize, separator: bytes, program: str) -> list[str]:
+    words = [program, "du"]
     if separator != b"/":
         words.append(f"--separator={shell_word(separator)}")
     if child.key.startswith(b"-"):

@@ -16,7 +16,7 @@ from zetcd.ctl.cli import Cli, command
 from zetcd.ctl.exits import CtlError, Exit, bad_arguments
 from zetcd.ctl.printer import MemberAdded, unsupported
 from zetcd.ctl.status import POLL_SECONDS, concluded, survey
-from zetcd.ctl.top import repeated_flags
+from zetcd.ctl.top import program_of
 from zetcd.errors import (
     Code,
     LearnerNotReady,
@@ -69,8 +69,7 @@ def replace_member(
         raise unsupported(cli.flags.write_out)
     if len(arguments) != 1:
         raise bad_arguments("member replace needs one argument: the name or the ID of a member")
-    program = " ".join(["zetcdctl", *repeated_flags(cli)])
-    order = Order(arguments[0], _peer_urls(peer_urls), even_if_running, program)
+    order = Order(arguments[0], _peer_urls(peer_urls), even_if_running, program_of(cli))
     replacement = _Replacement(cli, order, waits=not no_wait)
     try:
         replacement.run()

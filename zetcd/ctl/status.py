@@ -4,7 +4,6 @@ from __future__ import annotations
 
 import sys
 import time
-from collections.abc import Iterable
 from concurrent.futures import ThreadPoolExecutor
 from dataclasses import replace
 from typing import Final, NamedTuple
@@ -16,7 +15,7 @@ from zetcd.ctl.cli import Cli, command, duration, emit
 from zetcd.ctl.exits import Exit
 from zetcd.ctl.largest_prefixes import show_largest_prefixes
 from zetcd.ctl.printer import unsupported
-from zetcd.ctl.top import repeated_flags
+from zetcd.ctl.top import program_of
 from zetcd.errors import Code, NotCapable, UnknownMessage, ZetcdError
 from zetcd.health import Finding, Severity, Status, Step, Verdict, most_informed, unknown
 from zetcd.health.text import verdict_text
@@ -75,9 +74,8 @@ def concluded(answers: list[EndpointAnswer]) -> Verdict:
     return unknown("No endpoint gave a verdict.", notes)
 
 
-def with_flags(verdict: Verdict, flags: Iterable[str]) -> Verdict:
-    """Return the verdict with these flags in its commands, which could otherwise reach another cluster."""
-    program = " ".join(["zetcdctl", *flags])
+def with_program(verdict: Verdict, program: str) -> Verdict:
+    """Return the verdict with ``program`` in its commands, which could otherwise reach another cluster."""
 
     def changed(step: Step) -> Step:
         text = step.text.replace("(zetcdctl ", f"({program} ")
@@ -115,7 +113,7 @@ def status(cli: Cli, *, check: bool, wait: float | None) -> int:
     if cli.flags.write_out == "json":
         emit(msgspec.json.encode(verdict) + b"\n")
     else:
-        emit(verdict_text(with_flags(verdict, repeated_flags(cli))).encode())
+        emit(verdict_text(with_program(verdict, program_of(cli))).encode())
     if check or wait is not None:
         return EXIT_CODES[verdict.status]
     if cli.flags.write_out != "json":

@@ -7,7 +7,7 @@ import shutil
 import sys
 import textwrap
 import time
-from collections.abc import Iterator, Sequence
+from collections.abc import Sequence
 from contextlib import suppress
 from typing import Final
 
@@ -86,9 +86,7 @@ def _ask(cli: Cli) -> Top:
                 found = _ask_client(client)
     if found is None:
         raise NotCapable("this command needs a member of zetcd 0.4.0 or later")
-    typed = found.advice.command.replace(
-        "zetcdctl", " ".join(["zetcdctl", *repeated_flags(cli)]), 1
-    )
+    typed = found.advice.command.replace("zetcdctl", program_of(cli), 1)
     return replace(found, advice=replace(found.advice, command=typed))
 
 
@@ -102,16 +100,18 @@ def _ask_client(client: Client) -> Top | None:
         raise
 
 
-def repeated_flags(cli: Cli) -> Iterator[str]:
-    """Yield the flags of this command line that reach the cluster."""
+def program_of(cli: Cli) -> str:
+    """Return ``zetcdctl`` with the flags of this command line that reach the cluster."""
+    words = ["zetcdctl"]
     for name in _REPEATED_FLAGS:
         value = getattr(cli.flags, name)
         if name in cli.given and value != environment(name.upper()):
             if name == "user" and not cli.flags.password:
                 value = value.partition(":")[0]
-            yield f"--{name}={shell_word(os.fsencode(value))}"
+            words.append(f"--{name}={shell_word(os.fsencode(value))}")
     if cli.flags.insecure_skip_tls_verify:
-        yield "--insecure-skip-tls-verify"
+        words.append("--insecure-skip-tls-verify")
+    return " ".join(words)
 
 
 def top_text(found: Top, rows_max: int = ROWS_MAX + 1) -> str:

@@ -1,6 +1,6 @@
 """The commands that `zetcdctl status` advises reach the cluster that it has asked."""
 
-from zetcd.ctl.status import with_flags
+from zetcd.ctl.status import with_program
 from zetcd.health import Finding, Severity, Step, unknown
 
 STEPS = (
@@ -13,7 +13,7 @@ VERDICT = unknown("Summary.", [Finding("alarm-nospace", Severity.CRITICAL, "Full
 
 
 def test_only_commands_of_zetcdctl_repeat_the_flags():
-    (finding,) = with_flags(VERDICT, iter(["--endpoints=b:2382", "--user=root"])).findings
+    (finding,) = with_program(VERDICT, "zetcdctl --endpoints=b:2382 --user=root").findings
     program = "zetcdctl --endpoints=b:2382 --user=root"
     assert finding.steps == (
         Step("Discard the history:", f"{program} compaction --physical current"),
@@ -23,4 +23,4 @@ def test_only_commands_of_zetcdctl_repeat_the_flags():
 
 
 def test_without_flags_the_verdict_stays():
-    assert with_flags(VERDICT, []) == VERDICT
+    assert with_program(VERDICT, "zetcdctl") == VERDICT
