@@ -313,6 +313,10 @@ def _state_of(backend: Backend) -> StoreState:
 
 
 def _store_part(store: LmdbBackend, state: StoreState, log: LogContent) -> CheckedPart:
+    try:
+        size = store.size()
+    except lmdb.Error as error:
+        return CheckedPart("store", CheckResult.CORRUPT, f"cannot be read: {error}")
     commit = log.index.hard_state.commit
     lag = commit - state.consistent_index
     where = ""
@@ -326,7 +330,7 @@ def _store_part(store: LmdbBackend, state: StoreState, log: LogContent) -> Check
         "term": state.applied_term,
         "revision": state.current_revision,
         "compact_revision": state.compact_revision,
-        "bytes": store.size().file_bytes,
+        "bytes": size.file_bytes,
     }
     return CheckedPart("store", CheckResult.OK, summary, facts)
 

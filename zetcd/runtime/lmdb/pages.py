@@ -107,6 +107,8 @@ def _count(descriptor: int, page_number: int, page_bytes: int, depth: int) -> in
         raise damage("the tree of free pages has a cycle")
     page = _read(descriptor, page_bytes, page_number * page_bytes)
     flags, lower = struct.unpack_from("<HH", page, 10)
+    if not flags & (_BRANCH_PAGE | _LEAF_PAGE):
+        raise damage(f"page {page_number} is neither a branch nor a leaf")
     total = 0
     for position in range(_PAGE_HEADER_BYTES, lower, 2):
         (offset,) = struct.unpack_from("<H", page, position)
@@ -117,8 +119,6 @@ def _count(descriptor: int, page_number: int, page_bytes: int, depth: int) -> in
             child = low | high << 16 | node_flags << 32
             total += _count(descriptor, child, page_bytes, depth - 1)
             continue
-        if not flags & _LEAF_PAGE:
-            raise damage(f"page {page_number} is neither a branch nor a leaf")
         (word,) = _WORD.unpack_from(page, data)
         if node_flags & _BIG_DATA:
             big = _read(descriptor, 8, word * page_bytes + _PAGE_HEADER_BYTES)

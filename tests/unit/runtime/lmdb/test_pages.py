@@ -36,7 +36,7 @@ def test_big_values_leave_their_pages_free(tmp_path: Path) -> None:
 
 
 @pytest.mark.parametrize("kept_pages", [0, 2])
-@pytest.mark.parametrize("filling", [b"", b"\xff", b"\x01", b"\x04"])
+@pytest.mark.parametrize("filling", [b"", b"\0", b"\xff", b"\x01", b"\x04"])
 def test_pages_that_are_cut_off_or_overwritten_are_damage(
     tmp_path: Path, kept_pages: int, filling: bytes
 ) -> None:
