@@ -208,14 +208,15 @@ def test_a_leader_that_differs_and_a_copy_of_it_do_not_outvote_the_intact_member
         start_with_a_wrong_value(cluster, odd, intact)
         copy.kill()
         write_until_checkpoints(odd, 4, intact.endpoint)
-        hand_over(intact, odd)
+        cluster.move_leader(odd)
         copy.start_serving()
         wait_until(lambda: alarms(odd) or events(intact, "damage found"), "they are compared")
         assert events(copy, "snapshot fetched")
         assert alarms(odd) == (AlarmMember(0, AlarmType.CORRUPT),)
         assert not events(intact, "damage found")
+        assert list(copy.data_dir.rglob("copied-*"))
         # The manual's way out.
-        hand_over(odd, intact)
+        cluster.move_leader(intact)
         for each in (odd, copy):
             each.kill()
             shutil.rmtree(each.data_dir)
