@@ -9,16 +9,20 @@ from contextlib import contextmanager
 from pathlib import Path
 from typing import Final
 
+import lmdb
+
 from zetcd.config.loading import holds_log
-from zetcd.errors import DataDirMismatch
+from zetcd.errors import CorruptStore, DataDirMismatch
 from zetcd.etcd_snapshot import Export
 from zetcd.offline.check.member_lock import MemberPaths, held_still
+from zetcd.offline.check.store import probe
 from zetcd.offline.owner import as_owner_of
 from zetcd.offline.rebuild import everything_of, no_log
 from zetcd.runtime.files.durable import OSFileSystem
 from zetcd.runtime.lmdb import trust as lmdb_trust
 from zetcd.runtime.lmdb.backend import LmdbBackend
 from zetcd.runtime.lmdb.defragmentation import DefragmentableStore
+from zetcd.runtime.lmdb.failures import is_damage
 
 _CHUNK_BYTES: Final = 4 * 1024 * 1024
 #: Address space for a store of any size.
@@ -85,6 +89,7 @@ def defragment(paths: MemberPaths) -> tuple[int, int]:
 
     Raises:
         DataDirMismatch: it runs, is no member, or its store cannot be trusted.
+        CorruptStore: its store is damaged.
         OSError: there is no room for a second file.
     """
     if not (paths.store_dir / "data.mdb").exists() and not holds_log(str(paths.wal_dir)):
@@ -95,9 +100,22 @@ def defragment(paths: MemberPaths) -> tuple[int, int]:
                 f"the store in {paths.store_dir} is gone, or was not closed before the machine stopped: the next "
                 "start of the member rebuilds it without free pages"
             )
-        with as_owner_of(paths.store_dir / "data.mdb"):
-            before, after = _make_small(paths.store_dir)
-    return before, after
+        # A copy would count its rows anew, and so hide that some are missing.
+        if problem := probe(paths.store_dir):
+            raise _damaged(paths, problem)
+        try:
+            with as_owner_of(paths.store_dir / "data.mdb"):
+                return _make_small(paths.store_dir)
+        except lmdb.Error as error:
+            raise (
+                _damaged(paths, str(error)) if is_damage(error) else OSError(str(error))
+            ) from error
+
+
+def _damaged(paths: MemberPaths, problem: str) -> CorruptStore:
+    return CorruptStore(
+        f"{paths.store_dir}: {problem}. Start the member, and it rebuilds its store"
+    )
 
 
 def _make_small(store_dir: Path) -> tuple[int, int]:

@@ -117,7 +117,7 @@ def test_the_errors_are_those_of_the_schema() -> None:
     numbers = {each["number"] for each in SCHEMA["errors"]}
     # What a client or an operator meets elsewhere, never in an ERR frame.
     local = {107, 108, 111, 112, 113, 116, 117, 118, 119, 120, 130, 131, 150, 151, 152, 160, 161}
-    assert set(BY_NUMBER) - numbers <= local | {121, 122, 138, 139, 162, 163, 181}
+    assert set(BY_NUMBER) - numbers <= local | {121, 122, 123, 138, 139, 162, 163, 181}
 
 
 def test_every_retry_class_is_there() -> None:

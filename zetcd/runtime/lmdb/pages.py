@@ -123,6 +123,8 @@ def _count(descriptor: int, page_number: int, page_bytes: int, depth: int) -> in
         if node_flags & _BIG_DATA:
             big = _read(descriptor, 8, word * page_bytes + _PAGE_HEADER_BYTES)
             (word,) = _WORD.unpack(big)
+        if (word + 1) * _WORD.size > low | high << 16:
+            raise damage(f"a list of {word} free pages is longer than its node")
         total += word
     return total
 

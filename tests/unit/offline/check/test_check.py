@@ -4,7 +4,9 @@ from __future__ import annotations
 
 import fcntl
 import json
+import mmap
 import os
+import struct
 from pathlib import Path
 
 import pytest
@@ -12,7 +14,7 @@ from click.testing import CliRunner
 
 from tests.unit.offline.check.member_files import MEMBER_ID, MemberFiles, entry, history, part_of
 from zetcd.commands.main import main
-from zetcd.errors import DataDirMismatch, ExitCode
+from zetcd.errors import CorruptStore, DataDirMismatch, ExitCode
 from zetcd.messages.auth import User, UserAddRequest
 from zetcd.messages.cluster import Member, PublishRequest
 from zetcd.messages.codec import encode
@@ -22,6 +24,7 @@ from zetcd.mvcc.key_blocks import BLOCK, FIRST
 from zetcd.mvcc.record import pack_header
 from zetcd.mvcc.revision import pack_key
 from zetcd.offline.check import CheckOptions, CheckResult, check_member
+from zetcd.offline.stopped import defragment
 
 ENTRIES = history()
 LAST = len(ENTRIES)
@@ -47,6 +50,24 @@ def test_a_member_that_is_well_passes_in_every_part(files: MemberFiles) -> None:
     assert part_of(report, "log").facts["segments"] == len(files.segments()) > 1
     assert part_of(report, "table rev").facts["keys"] == 44
     assert part_of(report, "hash").facts["hash"] == part_of(report, "replay").facts["hash"]
+
+
+@pytest.mark.parametrize("harm", ["zeroed", "too long"])
+def test_damaged_lists_of_free_pages_are_corruption(files: MemberFiles, harm: str) -> None:
+    """`zetcd.runtime.lmdb.pages` has the layout."""
+    path, page = files.paths.store_dir / "data.mdb", mmap.PAGESIZE
+    content = bytearray(path.read_bytes())
+    meta = max((0, page), key=lambda at: struct.unpack_from("<Q", content, at + 144))
+    root = struct.unpack_from("<Q", content, meta + 80)[0] * page
+    if harm == "zeroed":
+        content[root : root + page] = bytes(page)
+    else:
+        content[root + struct.unpack_from("<H", content, root + 16)[0] + 17] ^= 1
+    path.write_bytes(content)
+    assert check_member(files.paths).verdict is CheckResult.CORRUPT
+    with pytest.raises(CorruptStore, match="Start the member"):
+        defragment(files.paths)
+    assert path.read_bytes() == content
 
 
 def test_nothing_is_written(files: MemberFiles) -> None:
