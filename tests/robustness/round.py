@@ -319,11 +319,15 @@ def _wait_leases_gone(stage: Stage) -> tuple[tuple[LeaseID, ...], float]:
 
 
 def _whole_history(arena: Arena, history: History) -> tuple[Changes, Revision]:
-    """Return what the store has done, and its revision. Of compacted revisions a watcher has the record."""
+    """Return what the store has done, and its revision. Of compacted revisions the watchers have the record."""
     compacted = Timeline(history.operations, {}).maybe_compacted()
-    seen = changes_of(history.watches[0])
     rest = _watch_everything(arena, compacted + 1)
-    earlier = {revision: events for revision, events in seen.items() if revision <= compacted}
+    records = [
+        {revision: events for revision, events in changes_of(each).items() if revision <= compacted}
+        for each in history.watches
+    ]
+    # The majority's, so that a violation names the member that was wrong.
+    earlier = max(records, key=lambda each: (len(each), records.count(each)))
     return earlier | changes_of(rest), rest.revision
 
 
