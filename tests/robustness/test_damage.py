@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+import subprocess
+import sys
 from pathlib import Path
 
 import pytest
@@ -21,6 +23,17 @@ def test_a_flipped_bit_in_the_index_and_seeded_damage_are_repaired(tmp_path: Pat
     report = run_seeds([28, 29], tmp_path, print, begins_with_index=True)
     assert report.verdict is Verdict.PASSED, "\n".join([report.reason, *report.violations])
     assert report.strikes == 3
+
+
+@pytest.mark.robustness
+@pytest.mark.integration
+def test_no_damage_changes_what_writes_of_recent_keys_do() -> None:
+    command = [sys.executable, "-m", "tests.robustness.damaged_writes", "--stores", "1"]
+    done = subprocess.run(command, capture_output=True, text=True, check=False)
+    assert done.returncode == 0, done.stdout + done.stderr
+    for row in done.stdout.splitlines()[-3:]:
+        right, found, crashed, _ = map(int, row.split()[1:])
+        assert min(right, found) > crashed, done.stdout + done.stderr
 
 
 def test_damage_explains_missing_and_older_keys_but_no_wrong_value() -> None:

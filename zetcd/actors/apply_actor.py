@@ -93,6 +93,7 @@ from zetcd.runtime.lmdb.defragmentation import DefragmentableStore
 from zetcd.runtime.mailbox import Address
 from zetcd.runtime.sockets.inlet import Pollable, Waiter
 from zetcd.scalars import Index
+from zetcd.scrub import check_newest
 from zetcd.telemetry import log as telemetry
 
 _Inbox = (
@@ -168,6 +169,8 @@ def build(setting: ActorSetting) -> tuple[Actor, Sequence[Pollable]]:
 def open_applier(config: Config, backend: Backend) -> Applier:
     """Return the applier of an opened store, which is filled with the member's identity if empty."""
     initialise(backend, Identity(config.cluster_id(), config.member_id()), ())
+    with backend.read() as transaction:
+        check_newest(transaction)
     lessor = Lessor(
         LessorOptions(
             # The gateways raise short TTLs: what is applied must not depend on a configuration.

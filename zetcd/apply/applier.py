@@ -46,6 +46,7 @@ from zetcd.mvcc.backend import Backend, Table, WriteTransaction
 from zetcd.mvcc.compaction import CompactionStep, compact_step, is_compacting
 from zetcd.mvcc.hash import begin_live_hash, end_live_hash, note_compaction
 from zetcd.mvcc.key_count import KeyCounts
+from zetcd.mvcc.recent_changes import RecentChanges
 from zetcd.mvcc.slices import SLICE_KEYS, Slicer
 from zetcd.mvcc.state import StoreState, load_consistent_index, load_state, save_state
 from zetcd.mvcc.store import StoreWriter
@@ -114,6 +115,7 @@ class Applier:
         self._held_revision: Revision = _NOT_HELD
         #: The compact revision that the last step of this process went by.
         self._removing_revision: Revision = 0
+        self._changes = RecentChanges()
         with backend.read() as transaction:
             #: How far the store is; read-only for others.
             self.state: StoreState = load_state(transaction)
@@ -244,7 +246,7 @@ class Applier:
             if self.permissions.is_enabled:
                 self.permissions.refresh(AuthTables(transaction))
             counted = CountedTransaction(transaction, self.digest.effects)
-            writer = StoreWriter(counted, self.state, self.key_counts, slicer)
+            writer = StoreWriter(counted, self.state, self.key_counts, slicer, self._changes)
             execution = BatchExecution(
                 counted,
                 writer,

@@ -125,7 +125,7 @@ class Import:
         place = index_key(kv.key)
         lease_keys = transaction.table(Table.LEASE_KEYS)
         index, rev = transaction.table(Table.INDEX), transaction.table(Table.REV)
-        before = index.get(place)
+        before = index.find(place)
         if before is not None and before[ENTRY_FLAGS] & HAS_LEASE:
             record = rev.get(record_key_of(before))
             assert record is not None, "index entry without its record"

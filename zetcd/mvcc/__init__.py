@@ -35,6 +35,7 @@ Files
     slices       long loops within one transaction       cost        what operations will cost
     compares     conditions of transactions              responses   keys of responses, bounded
     lease_keys   the keys of a lease                     encoded_keys  what lists have just sent
+    recent_changes  what the writer has just written
 
 Not implemented
     Storing the hashes of past compactions. Of keys deleted and not yet compacted a range still

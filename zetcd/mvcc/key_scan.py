@@ -121,12 +121,8 @@ class KeyScan:
 
     def _take_of_index(self, keys_max: int) -> list[Found]:
         reading = self._reading
-        index = reading.view.index
         wanted = LONG_KEYS_MAX if self._has_long_keys else keys_max
-        if self._is_descending:
-            items = index.last_items(self._start, self._stop, wanted)
-        else:
-            items = index.first_items(self._start, self._stop, wanted)
+        items = self._next_items(wanted)
         reading.work += len(items) if self._is_past() else len(items) // SCANNED_KEYS_PER_WORK
         is_end = len(items) < wanted
         self._has_long_keys = bool(items) and max([len(i[0]) for i in items]) > PLAIN_BYTES_MAX
@@ -147,6 +143,21 @@ class KeyScan:
         if self._has_long_keys:
             return sorted(_with_whole_keys(reading, found), reverse=self._is_descending)
         return found
+
+    def _next_items(self, wanted: int) -> list[Found]:
+        """Return the next index keys with their newest entries."""
+        view, start, stop = self._reading.view, self._start, self._stop
+        if self._is_descending:
+            items = view.index.last_items(start, stop, wanted)
+            if len(items) == wanted:
+                start = items[-1][0]
+        else:
+            items = view.index.first_items(start, stop, wanted)
+            if len(items) == wanted:
+                stop = items[-1][0] + b"\0"
+        if view.recent is not None:
+            view.recent.check_range(view.index, start, stop, items)
+        return items
 
     def _skip_empty_blocks(self) -> None:
         reading = self._reading

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import sys
+from collections.abc import Iterator
 from typing import NamedTuple
 
 from zetcd.errors import Compacted
@@ -55,10 +56,8 @@ def read_past_changes(
     events: list[Event] = []
     total = before = 0
     open_revision = start_revision
-    stop = pack_key(state.current_revision + 1, 0)
-    records = view.rev.scan(pack_key(max(start_revision, 0), 0), stop)
-    for events_count, (record_key, record) in enumerate(records):
-        main, _ = unpack_key(record_key)
+    records = _records(view, max(start_revision, 0), 0, state.current_revision)
+    for events_count, (main, _, record) in enumerate(records):
         if main != open_revision:
             if events:
                 revisions.append(RevisionEvents(open_revision, tuple(events)))
@@ -81,9 +80,30 @@ def read_part(
     """Return changes of one revision from the sub-revision ``first`` on, and the next one; None = there is none."""
     events: list[Event] = []
     total = 0
-    for record_key, record in view.rev.scan(pack_key(revision, first), pack_key(revision + 1, 0)):
+    for _, sub, record in _records(view, revision, first, revision):
         if len(events) >= events_max or total >= bytes_max:
-            return events, unpack_key(record_key)[1]
+            return events, sub
         events.append(event_of(revision, record))
         total += len(record)
     return events, None
+
+
+def _records(
+    view: View, main: Revision, sub: int, last: Revision
+) -> Iterator[tuple[Revision, int, bytes]]:
+    """Yield revision, sub-revision and record of the changes from ``(main, sub)`` up to the revision ``last``.
+
+    A misplaced page makes a gap, but so may a compaction or a file of etcd. A search for the missing record tells
+    them apart: it verifies the rows on both sides.
+    """
+    for record_key, record in view.rev.scan(pack_key(main, sub), None):
+        its_main, its_sub = unpack_key(record_key)
+        follows = its_sub == sub if its_main == main else its_main == main + 1 and not its_sub
+        if not follows:
+            missing = pack_key(main, sub)
+            if record_key < missing or view.rev.get(missing) is not None:
+                raise view.rev.damaged("the records are out of order")
+        if its_main > last:
+            return
+        yield its_main, its_sub, record
+        main, sub = its_main, its_sub + 1

@@ -12,12 +12,13 @@ from typing import Final
 
 from zetcd.messages.kv import DeleteRangeRequest, Event, EventType, KeyValue, PutRequest
 from zetcd.messages.node import RevisionEvents
-from zetcd.mvcc.backend import Table, WriteTransaction
+from zetcd.mvcc.backend import Table, WriteTable, WriteTransaction
 from zetcd.mvcc.budget import response_bytes
 from zetcd.mvcc.index_key import index_key
 from zetcd.mvcc.key_count import KeyCounts
 from zetcd.mvcc.lease_key import pack_lease
 from zetcd.mvcc.lease_keys import lease_slices
+from zetcd.mvcc.recent_changes import RecentChanges
 from zetcd.mvcc.record import lease_of, pack_header
 from zetcd.mvcc.responses import KeyList, ResponseRoom
 from zetcd.mvcc.revision import (
@@ -55,9 +56,9 @@ class StoreWriter:
         "_append_record",
         "_counts",
         "_index",
-        "_lease_keys",
         "_listable",
-        "_rev",
+        "_recent",
+        "_transaction",
         "deletes",
         "detached",
         "events",
@@ -75,19 +76,20 @@ class StoreWriter:
         state: StoreState,
         counts: KeyCounts | None = None,
         slicer: Slicer | None = None,
+        recent: RecentChanges | None = None,
     ) -> None:
-        """Write to the tables of ``transaction``; ``state`` and ``counts`` are changed in place.
+        """Write to the tables of ``transaction``; ``state``, ``counts`` and ``recent`` are changed in place.
 
         Without ``counts`` none are kept.
         """
         self._counts = counts or KeyCounts()
-        self._rev = transaction.table(Table.REV)
+        self._recent = recent or RecentChanges()
+        self._transaction = transaction
         self._index = transaction.table(Table.INDEX)
-        self._lease_keys = transaction.table(Table.LEASE_KEYS)
-        self._append_record = self._rev.append
+        self._append_record = transaction.table(Table.REV).append
         self.state = state
         #: Sees every change as soon as it is made.
-        self.view = View(transaction, state, self._counts)
+        self.view = View(transaction, state, self._counts, self._recent)
         #: Changes of the open group, in sub-revision order.
         self.events: list[Event] = []
         #: Leases that have lost a key in the open group; some may have got another.
@@ -103,6 +105,11 @@ class StoreWriter:
         self.room = ResponseRoom()
         #: Counts what lies below some prefixes; None = no prefix has a limit.
         self.usage: Usage | None = None
+
+    @property
+    def _lease_keys(self) -> WriteTable:
+        """Most transactions need not open it."""
+        return self._transaction.table(Table.LEASE_KEYS)
 
     @property
     def revision(self) -> Revision:
@@ -151,11 +158,12 @@ class StoreWriter:
             self.usage.note(key, before, len(key) + len(value))
         header = pack_header(create_revision, version, lease, flags, len(key))
         self._append_record(pack_key(main, sub), header + key + value)
-        self._index.add(
+        self._add_entry(
             place, pack_entry(MAIN_MAX - main, SUB_MAX - sub, create_revision, version, flags)
         )
         if lease:
             self._lease_keys.add(pack_lease(lease), place)
+            self._recent.attached(lease, 1)
         self.events.append(
             Event(EventType.PUT, KeyValue(key, create_revision, main, version, value, lease))
         )
@@ -163,7 +171,7 @@ class StoreWriter:
     def execute_put(self, request: PutRequest) -> KeyValue | None:
         """Execute a valid put in the open group; return the key before, if asked for."""
         key = request.key
-        entry = self._index.get(index_key(key))
+        entry = self.view.newest(index_key(key))
         if not (request.prev_kv or request.ignore_value or request.ignore_lease):
             self.put(key, request.value, request.lease, entry=entry)
             return None
@@ -216,7 +224,7 @@ class StoreWriter:
             self._append_record(
                 pack_key(main, sub), pack_header(0, 0, 0, TOMBSTONE, len(key)) + key
             )
-            self._index.add(place, pack_entry(MAIN_MAX - main, SUB_MAX - sub, 0, 0, TOMBSTONE))
+            self._add_entry(place, pack_entry(MAIN_MAX - main, SUB_MAX - sub, 0, 0, TOMBSTONE))
             self._counts.deleted(place, main)
             sub += 1
         self.deletes += len(found)
@@ -233,7 +241,10 @@ class StoreWriter:
 
     def has_keys(self, lease: LeaseID, count: int = 1) -> bool:
         """Return whether at least ``count`` keys are attached to a lease."""
-        return len(self._lease_keys.values_from(pack_lease(lease), b"\0", count)) == count
+        found = len(self._lease_keys.values_from(pack_lease(lease), b"\0", count))
+        if found < count:
+            self._recent.check_lease(self._lease_keys, lease, found)
+        return found == count
 
     def delete_keys_of_lease(self, lease: LeaseID) -> int:
         """Delete every key attached to a lease in the open group; return their number."""
@@ -247,13 +258,20 @@ class StoreWriter:
                 found.append((key, entry))
             self.delete(found)
             count += len(found)
+        if self.has_keys(lease):
+            raise self._lease_keys.damaged("a lease holds a key that does not name it")
         return count
+
+    def _add_entry(self, place: bytes, entry: bytes) -> None:
+        self._index.add(place, entry)
+        self._recent.wrote(place, entry)
 
     def _detach(self, place: bytes, entry: bytes) -> None:
         """Take a key from the lease that its record names."""
         lease = lease_of(self.view.record(place, entry))
         if not self._lease_keys.discard(pack_lease(lease), place):
             raise self._lease_keys.damaged("a key names a lease that does not know it")
+        self._recent.attached(lease, -1)
         self.detached[lease] = None
 
 

@@ -21,6 +21,7 @@ from zetcd.messages.kv import KeyValue
 from zetcd.mvcc.backend import ReadTable, ReadTransaction, Table, WriteTransaction
 from zetcd.mvcc.index_key import PLAIN_BYTES_MAX, has_plain_bounds, index_key, scan_bounds
 from zetcd.mvcc.key_blocks import FIRST, KeyBlocks, live_count
+from zetcd.mvcc.recent_changes import RecentChanges
 from zetcd.mvcc.record import FLAGS_AT, HEADER_BYTES, key_of, lease_of
 from zetcd.mvcc.revision import (
     ENTRY_BYTES,
@@ -52,20 +53,22 @@ class View:
     ``state`` is shared with the writer inside a write transaction, so that its changes are seen.
     """
 
-    __slots__ = ("_blocks", "_transaction", "index", "rev", "state")
+    __slots__ = ("_blocks", "_transaction", "index", "recent", "rev", "state")
 
     def __init__(
         self,
         transaction: ReadTransaction | WriteTransaction,
         state: StoreState | None = None,
         blocks: KeyBlocks | None = None,
+        recent: RecentChanges | None = None,
     ) -> None:
         """Look at the tables of ``transaction``; without a ``state`` it is loaded.
 
-        ``blocks`` are those that another view of the same store may have loaded.
+        ``blocks`` are those that another view of the same store may have loaded. Only the writer has ``recent``.
         """
         self._transaction = transaction
         self._blocks = blocks
+        self.recent = recent
         self.rev: ReadTable = transaction.table(Table.REV)
         self.index: ReadTable = transaction.table(Table.INDEX)
         self.state = load_state(transaction) if state is None else state
@@ -85,10 +88,17 @@ class View:
             raise Compacted
         return revision
 
+    def newest(self, place: bytes) -> bytes | None:
+        """Return the newest entry of an index key, which may be a tombstone."""
+        entry = self.index.get(place)
+        if self.recent is not None:
+            self.recent.check_entry(self.index, place, entry)
+        return entry
+
     def entry(self, key: bytes, revision: Revision | None = None) -> bytes | None:
         """Return the index entry of ``key`` at ``revision`` (None = current) if it is live."""
         place = index_key(key)
-        entry = self.index.get(place)
+        entry = self.newest(place)
         if revision is not None and entry is not None and entry < entry_bound(revision):
             entry = self.index.seek_value(place, entry_bound(revision))
         return None if entry is None or entry[ENTRY_FLAGS] & TOMBSTONE else entry

@@ -29,7 +29,7 @@ Not implemented
     found only if another table contradicts it, or if it has another number of rows.
 """
 
-from zetcd.scrub.round import Scrub, scrub_whole
+from zetcd.scrub.round import Scrub, check_newest, scrub_whole
 from zetcd.scrub.rows import Finding
 
-__all__ = ["Finding", "Scrub", "scrub_whole"]
+__all__ = ["Finding", "Scrub", "check_newest", "scrub_whole"]

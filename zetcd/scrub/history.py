@@ -5,6 +5,7 @@ from __future__ import annotations
 from zetcd.mvcc.backend import ReadTransaction, Table
 from zetcd.mvcc.compression import head_of, plain_size
 from zetcd.mvcc.index_key import index_key
+from zetcd.mvcc.key_blocks import FIRST
 from zetcd.mvcc.lease_key import pack_lease
 from zetcd.mvcc.record import HEADER_BYTES, lease_of, unpack_header
 from zetcd.mvcc.revision import (
@@ -27,9 +28,9 @@ from zetcd.scrub.totals import UsageSums
 class Records(Walk):
     """Each record has its index entry, and the lease of a key's newest record has the key."""
 
-    def __init__(self, findings: list[Finding]) -> None:
-        """Start at the oldest record."""
-        super().__init__(Table.REV, findings)
+    def __init__(self, findings: list[Finding], start: bytes = FIRST) -> None:
+        """Start at the oldest record from the key ``start`` on."""
+        super().__init__(Table.REV, findings, start)
 
     def begin_slice(self, transaction: ReadTransaction) -> None:
         """See `Walk.begin_slice`."""
@@ -115,7 +116,7 @@ class LeaseKeys(Walk):
 
     def visit(self, key: bytes, value: bytes) -> int:
         """See `Walk.visit`."""
-        entry, record = self._index.get(value) if value else None, None
+        entry, record = self._index.find(value) if value else None, None
         if entry is not None and entry[ENTRY_FLAGS] & HAS_LEASE:
             record = self._rev.get(record_key_of(entry))
         if record is None or pack_lease(lease_of(record)) != key:

@@ -8,6 +8,8 @@ from typing import Final
 import msgspec
 
 from zetcd.mvcc.backend import MULTI_VALUE_TABLES, ReadTransaction, Table
+from zetcd.mvcc.revision import pack_key
+from zetcd.mvcc.state import load_state
 from zetcd.scrub.history import IndexEntries, LeaseKeys, Records
 from zetcd.scrub.rows import SLICE_ROWS, Check, Finding
 from zetcd.scrub.totals import Counts, SmallTable, State
@@ -17,6 +19,9 @@ FINDINGS_MAX: Final = 100
 _SMALL_TABLES: Final = tuple(
     each for each in Table if each is not Table.REV and each not in MULTI_VALUE_TABLES
 )
+#: What `check_newest` reads: some tens of milliseconds, or a thousand pages from a cold disk.
+_NEWEST_REVISIONS: Final = 512
+_NEWEST_ROWS_MAX: Final = 2 * _NEWEST_REVISIONS
 _UNDECODABLE: Final = (struct.error, msgspec.DecodeError, UnicodeDecodeError, IndexError)
 
 
@@ -54,12 +59,7 @@ class Scrub:
         if not self._position:
             self._rows_expected = sum([transaction.table(each).count() for each in Table])
         check = self._checks[self._position]
-        try:
-            is_last = check.step(transaction, self._slice_rows)
-        except _UNDECODABLE:
-            check.give_up("a row cannot be decoded")
-            is_last = True
-        self._position += is_last
+        self._position += _step(check, transaction, self._slice_rows)
         if len(self.findings) >= FINDINGS_MAX:
             check.give_up("the round ends here, after many findings")
             return True
@@ -72,3 +72,28 @@ def scrub_whole(transaction: ReadTransaction) -> list[Finding]:
     while not scrub.step(transaction):
         pass
     return scrub.findings
+
+
+def check_newest(transaction: ReadTransaction) -> None:
+    """Check the part of a store that a write lost by the disk would spoil; the work does not grow with the store.
+
+    A new writer calls this, because it remembers no changes (`zetcd.mvcc.recent_changes`).
+
+    Raises:
+        Exception: `ReadTable.damaged`, with the first finding.
+    """
+    findings: list[Finding] = []
+    first = max(0, load_state(transaction).current_revision - _NEWEST_REVISIONS)
+    small = [SmallTable(each, findings) for each in _SMALL_TABLES]
+    for check in (State(findings), *small, Records(findings, pack_key(first, 0))):
+        _step(check, transaction, _NEWEST_ROWS_MAX)
+        if findings:
+            raise transaction.table(check.table).damaged(str(findings[0]))
+
+
+def _step(check: Check, transaction: ReadTransaction, rows_max: int) -> bool:
+    try:
+        return check.step(transaction, rows_max)
+    except _UNDECODABLE:
+        check.give_up("a row cannot be decoded")
+        return True

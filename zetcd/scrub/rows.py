@@ -54,11 +54,11 @@ class Check:
 class Walk(Check):
     """Visits the rows up to the key that was the last one at the first step, so that writers cannot outrun it."""
 
-    def __init__(self, table: Table, findings: list[Finding]) -> None:
-        """Start before the first row."""
+    def __init__(self, table: Table, findings: list[Finding], start: bytes = FIRST) -> None:
+        """Start before the first row from the key ``start`` on."""
         super().__init__(table, findings)
         #: The first row of the next slice, which may have gone by then.
-        self._next = (FIRST, b"")
+        self._next = (start, b"")
         self._last_key: bytes | None = None
 
     def begin_slice(self, transaction: ReadTransaction) -> None:

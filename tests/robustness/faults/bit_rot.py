@@ -105,6 +105,11 @@ def _is_small(path: Path) -> bool:
     return not any(path.match(pattern) for pattern in _TARGETS if pattern)
 
 
+def harm_content(path: Path, rng: random.Random) -> str:
+    """Damage a file, and keep its size."""
+    return rng.choice([_flip, _zero, _misplace])(path, path.stat().st_size, rng)
+
+
 def harm_anything(directory: Path, rng: random.Random) -> dict[Path, str]:
     """Damage one file, or two."""
     done: dict[Path, str] = {}

@@ -43,7 +43,7 @@ def test_append_refuses_what_is_not_the_greatest(backend: Backend) -> None:
     with backend.write() as transaction:
         table = transaction.table(Table.REV)
         table.append(b"b", b"1")
-        with pytest.raises(AssertionError):
+        with pytest.raises(type(table.damaged(""))):
             table.append(b"a", b"2")
         assert table.last_key() == b"b"
 

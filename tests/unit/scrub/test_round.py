@@ -7,11 +7,24 @@ from random import Random
 import pytest
 
 from tests.unit.scrub.stores import filled, found_in, write_something
+from zetcd.messages.kv import PutRequest
 from zetcd.mvcc.backend import MULTI_VALUE_TABLES, Table
+from zetcd.mvcc.lease_key import pack_lease
 from zetcd.mvcc.record import HEADER_BYTES, key_of
 from zetcd.runtime.lmdb.backend import LmdbBackend
-from zetcd.scrub import Scrub
+from zetcd.scrub import Scrub, check_newest
 from zetcd.scrub.round import FINDINGS_MAX
+
+
+def test_a_start_finds_that_a_lease_lacks_a_recent_key_of_a_large_store():
+    machine = filled(keys=1_500)
+    machine.ask(PutRequest(b"new", b"", 7))
+    with machine.backend.read() as transaction:
+        check_newest(transaction)
+    with machine.backend.write() as transaction:
+        transaction.table(Table.LEASE_KEYS).discard(pack_lease(7), b"new")
+    with machine.backend.read() as transaction, pytest.raises(AssertionError, match="7 lacks"):
+        check_newest(transaction)
 
 
 def test_rounds_end_and_find_nothing_under_writes_and_compactions(tmp_path):

@@ -13,7 +13,6 @@ from __future__ import annotations
 import errno
 import os
 import time
-from bisect import bisect_left
 from collections.abc import Callable, Iterator, Sequence
 from itertools import islice
 from pathlib import Path
@@ -44,13 +43,12 @@ from zetcd.runtime.lmdb.encoded_table import (
 from zetcd.runtime.lmdb.failures import damage, disk_failure
 from zetcd.runtime.lmdb.pages import LmdbCopy, free_pages
 from zetcd.runtime.lmdb.read_ahead import ReadAhead
+from zetcd.runtime.lmdb.table import LmdbReadTable, LmdbWriteTable, Pair
 
 #: Readers at once at most: 32 gateways, watch, snapshot and tools; each keeps its spare transactions, too.
 _READERS_MAX: Final = 512
 #: Read transactions kept for re-use, so that beginning one costs no system call.
 _SPARE_TRANSACTIONS: Final = 4
-#: A key and one of its values.
-Pair = tuple[bytes, bytes]
 
 _META: Final = int(Table.META)
 _TABLE_NAMES: Final = tuple(table.name.lower().encode() for table in Table)
@@ -302,174 +300,6 @@ def _seek_after(cursor: lmdb.Cursor[bytes], table: Table, last: Pair) -> bool:
     return cursor.next_nodup() if cursor.key() == key else True
 
 
-class LmdbReadTable:
-    """One table in a transaction; its one cursor is re-used for every look-up."""
-
-    __slots__ = ("_cursor", "_read_ahead", "database", "transaction")
-
-    def __init__(
-        self, transaction: lmdb.Transaction[bytes], database: lmdb._Database, read_ahead: ReadAhead
-    ) -> None:
-        """Look at ``database`` in ``transaction``."""
-        self._read_ahead = read_ahead
-        self.transaction = transaction
-        self.database = database
-        self._cursor = transaction.cursor(database)
-
-    def get(self, key: bytes) -> bytes | None:
-        """See `ReadTable.get`."""
-        return self._cursor.get(key)
-
-    def find(self, key: bytes) -> bytes | None:
-        """See `ReadTable.find`."""
-        return self.transaction.get(key, None, self.database)
-
-    def count_keys(self, keys_max: int) -> int:
-        """See `ReadTable.count_keys`."""
-        if not self._cursor.first():
-            return 0
-        return len(list(islice(self._cursor.iternext_nodup(True, False), keys_max)))
-
-    def get_many(self, keys: Sequence[bytes]) -> list[bytes]:
-        """See `ReadTable.get_many`."""
-        self._read_ahead.note(len(keys))
-        found = self._cursor.getmulti(keys)
-        if len(found) != len(keys):
-            raise damage("an index entry has no record")
-        return [value for _, value in found]
-
-    def scan(self, start: bytes, stop: bytes | None) -> Iterator[tuple[bytes, bytes]]:
-        """See `ReadTable.scan`; has a cursor of its own."""
-        cursor = self.transaction.cursor(self.database)
-        if not cursor.set_range(start):
-            return iter(())
-        # For a plain table this is the same as iternext.
-        items = self._read_ahead.during(cursor.iternext_nodup(True, True))
-        return items if stop is None else _until(items, stop)
-
-    def first_values(
-        self, start: bytes, stop: bytes | None, keys_max: int
-    ) -> tuple[list[bytes], bytes | None]:
-        """See `ReadTable.first_values`."""
-        cursor = self._cursor
-        if not cursor.set_range(start):
-            return [], None
-        values = list(islice(cursor.iternext_nodup(False, True), keys_max))
-        # The cursor stands on the last one, or on nothing behind the end of the table.
-        has_next = len(values) == keys_max and cursor.next_nodup()
-        if stop is None:
-            return values, cursor.key() if has_next else None
-        if has_next and cursor.key() < stop:
-            return values, cursor.key()
-        if (cursor.prev_nodup() if has_next else cursor.last()) and cursor.key() < stop:
-            return values, None
-        # The range ends among them.
-        cursor.set_range(start)
-        keys = list(islice(cursor.iternext_nodup(True, False), keys_max))
-        return values[: bisect_left(keys, stop)], None
-
-    def first_items(
-        self, start: bytes, stop: bytes | None, keys_max: int
-    ) -> list[tuple[bytes, bytes]]:
-        """See `ReadTable.first_items`."""
-        if not self._cursor.set_range(start):
-            return []
-        items = list(islice(self._cursor.iternext_nodup(True, True), keys_max))
-        if stop is None or not items or items[-1][0] < stop:
-            return items
-        return items[: bisect_left(items, (stop, b""))]
-
-    def last_items(
-        self, start: bytes, stop: bytes | None, keys_max: int
-    ) -> list[tuple[bytes, bytes]]:
-        """See `ReadTable.last_items`."""
-        cursor = self._cursor
-        is_inside = stop is not None and cursor.set_range(stop)
-        if not (cursor.prev_nodup() if is_inside else cursor.last()):
-            return []
-        # Going backwards, the cursor stands on the last value of each key: the first ones are read forwards.
-        keys = list(islice(cursor.iterprev_nodup(True, False), keys_max))
-        items = self.first_items(max(keys[-1], start), stop, len(keys))
-        items.reverse()
-        return items
-
-    def last_key(self) -> bytes | None:
-        """See `ReadTable.last_key`."""
-        return self._cursor.key() if self._cursor.last() else None
-
-    def seek_value(self, key: bytes, value: bytes) -> bytes | None:
-        """See `ReadTable.seek_value`."""
-        # LMDB takes no empty value for a key that has several; no value is less than this one.
-        is_found = self._cursor.set_range_dup(key, value or b"\0")
-        return self._cursor.value() if is_found else None
-
-    def values(self, key: bytes) -> list[bytes]:
-        """See `ReadTable.values`."""
-        if not self._cursor.set_key(key):
-            return []
-        return list(self._cursor.iternext_dup())
-
-    def values_from(self, key: bytes, value: bytes, values_max: int) -> list[bytes]:
-        """See `ReadTable.values_from`."""
-        if not self._cursor.set_range_dup(key, value or b"\0"):
-            return []
-        return list(islice(self._cursor.iternext_dup(), values_max))
-
-    def pairs_from(
-        self, first: tuple[bytes, bytes], stop: bytes | None, pairs_max: int
-    ) -> list[tuple[bytes, bytes]]:
-        """See `ReadTable.pairs_from`."""
-        cursor = self._cursor
-        key, value = first
-        if not (cursor.set_range_dup(key, value or b"\0") or cursor.set_range(key + b"\0")):
-            return []
-        self._read_ahead.note(pairs_max)
-        pairs = list(islice(cursor.iternext(True, True), pairs_max))
-        return pairs if stop is None else pairs[: bisect_left(pairs, (stop, b""))]
-
-    def count(self) -> int:
-        """See `ReadTable.count`."""
-        return self.transaction.stat(self.database)["entries"]
-
-    def left_compressed(self) -> ReadTable:
-        """See `ReadTable.left_compressed`."""
-        return self
-
-    def damaged(self, reason: str) -> Exception:
-        """See `ReadTable.damaged`."""
-        return damage(reason)
-
-
-class LmdbWriteTable(LmdbReadTable):
-    """One table in the write transaction."""
-
-    __slots__ = ()
-
-    def put(self, key: bytes, value: bytes) -> None:
-        """See `WriteTable.put`."""
-        self._cursor.put(key, value)
-
-    def append(self, key: bytes, value: bytes) -> None:
-        """See `WriteTable.append`."""
-        # Positional: keywords cost a quarter of the call. dupdata, overwrite, append.
-        if not self._cursor.put(key, value, True, True, True):
-            raise InvariantViolation("appended key is not the greatest")
-
-    def add(self, key: bytes, value: bytes) -> None:
-        """See `WriteTable.add`."""
-        self._cursor.put(key, value)
-
-    def delete(self, key: bytes) -> bool:
-        """See `WriteTable.delete`."""
-        if not self._cursor.set_key(key):
-            return False
-        return self._cursor.delete(True)
-
-    def discard(self, key: bytes, value: bytes) -> bool:
-        """See `WriteTable.discard`."""
-        return self._cursor.set_key_dup(key, value) and self._cursor.delete()
-
-
 class _MissingTable:
     """A table that an earlier version's file does not have: a `ReadTable` that is empty."""
 
@@ -549,17 +379,18 @@ class LmdbReadTransaction:
         """Return one table; opened at first use."""
         opened = self._tables.get(table)
         if opened is None:
-            opened = (
-                LmdbReadTable(self._transaction, self._databases[table], self._read_ahead)
-                if table < len(self._databases)
-                else _MissingTable()
-            )
-            if self._has_checksums is None:
-                self._has_checksums = _has_checksums(self._transaction, self._databases)
-            if _is_encoded(table, self._keys, self._has_checksums):
-                opened = encoded(opened, table, self, self._keys, self._has_checksums)
-            self._tables[table] = opened
+            opened = self._tables[table] = self._open(table)
         return opened
+
+    def _open(self, table: Table) -> ReadTable:
+        if table >= len(self._databases):
+            return _MissingTable()
+        if self._has_checksums is None:
+            self._has_checksums = _has_checksums(self._transaction, self._databases)
+        rows = LmdbReadTable(self._transaction, self._databases[table], self._read_ahead, table)
+        if not _is_encoded(table, self._keys, self._has_checksums):
+            return rows
+        return encoded(rows, table, self, self._keys, self._has_checksums)
 
     def __enter__(self) -> Self:
         return self
@@ -641,9 +472,9 @@ class LmdbWriteTransaction:
             self.table(table).put(key, value)
         mark_schema(self)
 
-    def stored(self, table: Table) -> WriteTable:
+    def stored(self, table: Table) -> LmdbWriteTable:
         """Open one table as it is in the file."""
-        return LmdbWriteTable(self.transaction, self.databases[table], self.read_ahead)
+        return LmdbWriteTable(self.transaction, self.databases[table], self.read_ahead, table)
 
     def __enter__(self) -> Self:
         return self
@@ -685,14 +516,6 @@ def _is_encoded(table: Table, keys: EncryptionKeys | None, has_checksums: bool) 
     if has_checksums:
         return table not in MULTI_VALUE_TABLES
     return keys is not None and table in ENCRYPTED_TABLES
-
-
-def _until(items: Iterator[tuple[bytes, bytes]], stop: bytes) -> Iterator[tuple[bytes, bytes]]:
-    """Yield items whose key is before ``stop``."""
-    for item in items:
-        if item[0] >= stop:
-            return
-        yield item
 
 
 def _raise_named(error: lmdb.Error, file: Path) -> NoReturn:

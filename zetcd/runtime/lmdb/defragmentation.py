@@ -39,11 +39,10 @@ from zetcd.runtime.lmdb import trust as lmdb_trust
 from zetcd.runtime.lmdb.backend import (
     LmdbBackend,
     LmdbReadTransaction,
-    LmdbWriteTable,
     LmdbWriteTransaction,
-    Pair,
 )
 from zetcd.runtime.lmdb.encoded_table import encoded
+from zetcd.runtime.lmdb.table import LmdbWriteTable, Pair
 from zetcd.runtime.processes.process import trim_heap
 
 #: Pairs and bytes of one slice, at most: a few milliseconds.
@@ -200,7 +199,7 @@ class _MirroredTable(LmdbWriteTable):
         defragmentation: Defragmentation,
     ) -> None:
         super().__init__(
-            transaction.transaction, transaction.databases[table], transaction.read_ahead
+            transaction.transaction, transaction.databases[table], transaction.read_ahead, table
         )
         self._mirror = mirror.stored(table)
         self._table = table
@@ -256,7 +255,7 @@ class _MirroredTransaction(LmdbWriteTransaction):
         self._defragmentation = defragmentation
         self._mirror = defragmentation.copy.write()
 
-    def stored(self, table: Table) -> WriteTable:
+    def stored(self, table: Table) -> LmdbWriteTable:
         if not self._defragmentation.covers(table) or self._defragmentation.converts(table):
             return super().stored(table)
         return _MirroredTable(self, self._mirror, table, self._defragmentation)

@@ -26,6 +26,7 @@ from zetcd.mvcc.backend import ReadTable, ReadTransaction, Table, WriteTable, Wr
 from zetcd.mvcc.compression import compressed, decompressed
 from zetcd.mvcc.state import STATE_BYTES, STATE_KEY
 from zetcd.runtime.lmdb.failures import damage
+from zetcd.runtime.lmdb.table import LmdbReadTable, LmdbWriteTable
 from zetcd.runtime.lmdb.value_format import (
     CHECKSUM_BYTES,
     PARTS_MAX,
@@ -65,7 +66,7 @@ def check_unmarked(state: bytes | None) -> None:
 
 
 def encoded(
-    rows: ReadTable,
+    rows: LmdbReadTable,
     table: Table,
     transaction: ReadTransaction | WriteTransaction,
     keys: EncryptionKeys | None,
@@ -85,14 +86,14 @@ class EncodedTable:
 
     def __init__(
         self,
-        rows: ReadTable,
+        rows: LmdbReadTable,
         table: Table,
         transaction: ReadTransaction | WriteTransaction,
         keys: EncryptionKeys | None,
         has_checksums: bool,
     ) -> None:
         """See `encoded`."""
-        self._rows: WriteTable = rows  # type: ignore[assignment]  # readers call no change
+        self._rows = rows
         self._number = table
         self._transaction = transaction
         self._keys = keys
@@ -108,8 +109,7 @@ class EncodedTable:
         if stored is not None:
             return self._value(key, self._verified(key, stored))
         if self._has_checksums:
-            self._verify_rows(self._rows.last_items(b"", key, 1))
-            self._verify_rows(self._rows.first_items(key, None, 1))
+            self._verify_rows(self._rows.neighbours(key))
         return None
 
     def find(self, key: bytes) -> bytes | None:
@@ -208,7 +208,7 @@ class EncodedTable:
 
     def _contents(self, start: bytes, stop: bytes | None) -> Iterator[tuple[bytes, bytes]]:
         if start and self._has_checksums:
-            self._verify_rows(self._rows.last_items(b"", start, 1))
+            self._verify_rows(self._rows.neighbours(start)[:1])
         for key, stored in self._rows.scan(start, None):
             if self._is_part(key):
                 continue
@@ -261,19 +261,23 @@ class EncodedTable:
 
     # --- into the file --------------------------------------------------------------------------------
 
+    @property
+    def _writable(self) -> LmdbWriteTable:
+        return cast(LmdbWriteTable, self._rows)
+
     def _stored(self, key: bytes, content: bytes) -> bytes:
         if self._keys is not None:
             content = self._keys.encrypt(content, bytes([self._number]) + key)
         return with_checksum(self._number, key, content) if self._has_checksums else content
 
     def _put(self, key: bytes, value: bytes) -> None:
-        self._rows.put(key, self._stored(key, value))
+        self._writable.put(key, self._stored(key, value))
 
     def _append(self, key: bytes, value: bytes) -> None:
-        self._rows.append(key, self._stored(key, value))
+        self._writable.append(key, self._stored(key, value))
 
     def _delete(self, key: bytes) -> bool:
-        return self._rows.delete(key)
+        return self._writable.delete(key)
 
     # --- what only indexes are asked --------------------------------------------------------------------
 
@@ -360,13 +364,13 @@ class _History(EncodedTable):
 
     def _put(self, key: bytes, value: bytes) -> None:
         self._delete_parts(key)
-        self._write(self._rows.put, key, value)
+        self._write(self._writable.put, key, value)
 
     def _append(self, key: bytes, value: bytes) -> None:
         if len(value) <= _SMALL_BYTES_MAX:
-            self._rows.append(key, self._stored(key, value))
+            self._writable.append(key, self._stored(key, value))
         else:
-            self._write(self._rows.append, key, value)
+            self._write(self._writable.append, key, value)
 
     def _write(self, write: Callable[[bytes, bytes], None], key: bytes, value: bytes) -> None:
         is_large = len(value) > _SMALL_BYTES_MAX
@@ -382,11 +386,11 @@ class _History(EncodedTable):
 
     def _delete(self, key: bytes) -> bool:
         self._delete_parts(key)
-        return self._rows.delete(key)
+        return self._writable.delete(key)
 
     def _delete_parts(self, key: bytes) -> None:
         count = 0
-        while count < PARTS_MAX and self._rows.delete(key + _PART_SUFFIXES[count]):
+        while count < PARTS_MAX and self._writable.delete(key + _PART_SUFFIXES[count]):
             count += 1
         self._count_parts(-count)
 
@@ -416,14 +420,14 @@ class _Meta(EncodedTable):
 
     def _put(self, key: bytes, value: bytes) -> None:
         if key in _LEGIBLE_KEYS:
-            self._rows.put(key, value)
+            self._writable.put(key, value)
             key = _OWN + key
-        self._rows.put(key, with_checksum(_META, key, value))
+        self._writable.put(key, with_checksum(_META, key, value))
 
     def _append(self, key: bytes, value: bytes) -> None:
         self._put(key, value)
 
     def _delete(self, key: bytes) -> bool:
         if key in _LEGIBLE_KEYS:
-            self._rows.delete(_OWN + key)
-        return self._rows.delete(key)
+            self._writable.delete(_OWN + key)
+        return self._writable.delete(key)

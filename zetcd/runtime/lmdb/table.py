@@ -1,0 +1,264 @@
+"""One table of LMDB in a transaction, with its rows as the file has them.
+
+LMDB does not notice a page that stands in another one's place, and such a page hides keys. But a search for a key
+of that page ends elsewhere, beside other keys. `LmdbReadTable.neighbours` and `first_items` look for that.
+"""
+
+from __future__ import annotations
+
+from bisect import bisect_left
+from collections.abc import Iterator, Sequence
+from itertools import islice
+from typing import Final
+
+import lmdb
+
+from zetcd.mvcc.backend import KEY_BYTES_MAX, ReadTable, Table
+from zetcd.mvcc.lease_key import pack_lease
+from zetcd.mvcc.revision import ENTRY_BYTES
+from zetcd.runtime.lmdb.failures import damage
+from zetcd.runtime.lmdb.read_ahead import ReadAhead
+
+#: A key and one of its values.
+Pair = tuple[bytes, bytes]
+
+#: Looking up a member of an enum is slow.
+_INDEX: Final = Table.INDEX
+_LEASE_KEYS: Final = Table.LEASE_KEYS
+_LEASE_BYTES: Final = len(pack_lease(0))
+_LAST: Final = b"\xff" * KEY_BYTES_MAX
+_MISPLACED: Final = "a page has keys that belong elsewhere"
+
+
+class LmdbReadTable:
+    """One table in a transaction; its one cursor is re-used for every look-up."""
+
+    __slots__ = ("_cursor", "_read_ahead", "_table", "database", "transaction")
+
+    def __init__(
+        self,
+        transaction: lmdb.Transaction[bytes],
+        database: lmdb._Database,
+        read_ahead: ReadAhead,
+        table: Table,
+    ) -> None:
+        """Look at ``database``, which is ``table``, in ``transaction``."""
+        self._table = table
+        self._read_ahead = read_ahead
+        self.transaction = transaction
+        self.database = database
+        self._cursor = transaction.cursor(database)
+
+    def get(self, key: bytes) -> bytes | None:
+        """See `ReadTable.get`."""
+        value = self._cursor.get(key)
+        if value is None and self._table is _INDEX:
+            self.neighbours(key)
+        return value
+
+    def neighbours(self, key: bytes) -> list[Pair]:
+        """Return the last row before ``key``, and the first one from it on, as far as there are such rows.
+
+        Raises:
+            lmdb.CorruptedError: a search for one of them does not end beside the other.
+        """
+        cursor = self._cursor
+        after = cursor.item() if cursor.set_range(key) else None
+        before = cursor.item() if (cursor.prev_nodup() if after else cursor.last()) else None
+        # A cursor first looks at its own page. So each search begins at the other row, or at the other end.
+        if after is not None:
+            if before is None:
+                cursor.last()
+            self._check_row(after)
+            if (cursor.item() if cursor.prev_nodup() else None) != before:
+                raise damage(_MISPLACED)
+        if before is not None:
+            _ = cursor.first() if after is None else cursor.next_nodup()
+            self._check_row(before)
+            if (cursor.item() if cursor.next_nodup() else None) != after:
+                raise damage(_MISPLACED)
+        return [row for row in (before, after) if row is not None]
+
+    def _check_row(self, row: Pair) -> None:
+        """Search for a row that a walk has met. Where no checksum ties it to its table, its size must fit."""
+        is_foreign = (self._table is _INDEX and len(row[1]) != ENTRY_BYTES) or (
+            self._table is _LEASE_KEYS and len(row[0]) != _LEASE_BYTES
+        )
+        if is_foreign or not self._cursor.set_key(row[0]):
+            raise damage(_MISPLACED)
+
+    def find(self, key: bytes) -> bytes | None:
+        """See `ReadTable.find`."""
+        return self.transaction.get(key, None, self.database)
+
+    def count_keys(self, keys_max: int) -> int:
+        """See `ReadTable.count_keys`."""
+        if not self._cursor.first():
+            return 0
+        return len(list(islice(self._cursor.iternext_nodup(True, False), keys_max)))
+
+    def get_many(self, keys: Sequence[bytes]) -> list[bytes]:
+        """See `ReadTable.get_many`."""
+        self._read_ahead.note(len(keys))
+        found = self._cursor.getmulti(keys)
+        if len(found) != len(keys):
+            raise damage("an index entry has no record")
+        return [value for _, value in found]
+
+    def scan(self, start: bytes, stop: bytes | None) -> Iterator[tuple[bytes, bytes]]:
+        """See `ReadTable.scan`; has a cursor of its own."""
+        cursor = self.transaction.cursor(self.database)
+        if not cursor.set_range(start):
+            return iter(())
+        # For a plain table this is the same as iternext.
+        items = self._read_ahead.during(cursor.iternext_nodup(True, True))
+        return items if stop is None else _until(items, stop)
+
+    def first_values(
+        self, start: bytes, stop: bytes | None, keys_max: int
+    ) -> tuple[list[bytes], bytes | None]:
+        """See `ReadTable.first_values`."""
+        cursor = self._cursor
+        if not cursor.set_range(start):
+            return [], None
+        values = list(islice(cursor.iternext_nodup(False, True), keys_max))
+        # The cursor stands on the last one, or on nothing behind the end of the table.
+        has_next = len(values) == keys_max and cursor.next_nodup()
+        if stop is None:
+            return values, cursor.key() if has_next else None
+        if has_next and cursor.key() < stop:
+            return values, cursor.key()
+        if (cursor.prev_nodup() if has_next else cursor.last()) and cursor.key() < stop:
+            return values, None
+        # The range ends among them.
+        cursor.set_range(start)
+        keys = list(islice(cursor.iternext_nodup(True, False), keys_max))
+        return values[: bisect_left(keys, stop)], None
+
+    def first_items(
+        self, start: bytes, stop: bytes | None, keys_max: int
+    ) -> list[tuple[bytes, bytes]]:
+        """See `ReadTable.first_items`."""
+        # The old cursor may stand on a misplaced page that has this key, too.
+        self._cursor = self.transaction.cursor(self.database)
+        self.neighbours(start)
+        if not self._cursor.set_range(start):
+            return []
+        items = list(islice(self._cursor.iternext_nodup(True, True), keys_max))
+        if sorted(items) != items:
+            raise damage(_MISPLACED)
+        count = len(items) if stop is None else bisect_left(items, (stop, b""))
+        # A last page with greater keys would be in order.
+        last = min(count, len(items) - 1)
+        if last > 0 and self._key_before(items[last][0], last) != items[0][0]:
+            raise damage(_MISPLACED)
+        return items if count == len(items) else items[:count]
+
+    def _key_before(self, key: bytes, steps: int) -> bytes | None:
+        """Search for ``key`` from the root, and return the key that many steps before it."""
+        cursor = self.transaction.cursor(self.database)
+        if not cursor.set_key(key):
+            return None
+        return next(islice(cursor.iterprev_nodup(True, False), steps, None), None)
+
+    def last_items(
+        self, start: bytes, stop: bytes | None, keys_max: int
+    ) -> list[tuple[bytes, bytes]]:
+        """See `ReadTable.last_items`."""
+        cursor = self._cursor
+        self.neighbours(_LAST if stop is None else stop)
+        is_inside = stop is not None and cursor.set_range(stop)
+        if not (cursor.prev_nodup() if is_inside else cursor.last()):
+            return []
+        # Going backwards, the cursor stands on the last value of each key: the first ones are read forwards.
+        keys = list(islice(cursor.iterprev_nodup(True, False), keys_max))
+        items = self.first_items(max(keys[-1], start), stop, len(keys))
+        items.reverse()
+        if [key for key, _ in items] != [key for key in keys if key >= start]:
+            raise damage(_MISPLACED)
+        return items
+
+    def last_key(self) -> bytes | None:
+        """See `ReadTable.last_key`."""
+        return self._cursor.key() if self._cursor.last() else None
+
+    def seek_value(self, key: bytes, value: bytes) -> bytes | None:
+        """See `ReadTable.seek_value`."""
+        # LMDB takes no empty value for a key that has several; no value is less than this one.
+        is_found = self._cursor.set_range_dup(key, value or b"\0")
+        return self._cursor.value() if is_found else None
+
+    def values(self, key: bytes) -> list[bytes]:
+        """See `ReadTable.values`."""
+        if not self._cursor.set_key(key):
+            return []
+        return list(self._cursor.iternext_dup())
+
+    def values_from(self, key: bytes, value: bytes, values_max: int) -> list[bytes]:
+        """See `ReadTable.values_from`."""
+        if not self._cursor.set_range_dup(key, value or b"\0"):
+            self.neighbours(key)
+            return []
+        return list(islice(self._cursor.iternext_dup(), values_max))
+
+    def pairs_from(
+        self, first: tuple[bytes, bytes], stop: bytes | None, pairs_max: int
+    ) -> list[tuple[bytes, bytes]]:
+        """See `ReadTable.pairs_from`."""
+        cursor = self._cursor
+        key, value = first
+        if not (cursor.set_range_dup(key, value or b"\0") or cursor.set_range(key + b"\0")):
+            return []
+        self._read_ahead.note(pairs_max)
+        pairs = list(islice(cursor.iternext(True, True), pairs_max))
+        return pairs if stop is None else pairs[: bisect_left(pairs, (stop, b""))]
+
+    def count(self) -> int:
+        """See `ReadTable.count`."""
+        return self.transaction.stat(self.database)["entries"]
+
+    def left_compressed(self) -> ReadTable:
+        """See `ReadTable.left_compressed`."""
+        return self
+
+    def damaged(self, reason: str) -> Exception:
+        """See `ReadTable.damaged`."""
+        return damage(reason)
+
+
+class LmdbWriteTable(LmdbReadTable):
+    """One table in the write transaction."""
+
+    __slots__ = ()
+
+    def put(self, key: bytes, value: bytes) -> None:
+        """See `WriteTable.put`."""
+        self._cursor.put(key, value)
+
+    def append(self, key: bytes, value: bytes) -> None:
+        """See `WriteTable.append`."""
+        # Positional: keywords cost a quarter of the call. dupdata, overwrite, append.
+        if not self._cursor.put(key, value, True, True, True):
+            raise damage("a table has a key beyond the one that is appended")
+
+    def add(self, key: bytes, value: bytes) -> None:
+        """See `WriteTable.add`."""
+        self._cursor.put(key, value)
+
+    def delete(self, key: bytes) -> bool:
+        """See `WriteTable.delete`."""
+        if not self._cursor.set_key(key):
+            return False
+        return self._cursor.delete(True)
+
+    def discard(self, key: bytes, value: bytes) -> bool:
+        """See `WriteTable.discard`."""
+        return self._cursor.set_key_dup(key, value) and self._cursor.delete()
+
+
+def _until(items: Iterator[tuple[bytes, bytes]], stop: bytes) -> Iterator[tuple[bytes, bytes]]:
+    """Yield items whose key is before ``stop``."""
+    for item in items:
+        if item[0] >= stop:
+            return
+        yield item
