@@ -10,6 +10,7 @@ import pytest
 
 from tests.integration.cluster import Cluster, Node, wait_until
 from tests.integration.test_membership import new_node, write_joining_config
+from tests.integration.test_zetcdctl import Control
 from zetcd.client import Client
 from zetcd.errors import NotSupportedForLearner
 
@@ -63,6 +64,22 @@ def test_a_learner_that_is_ready_refuses_what_only_voters_do(one: Cluster) -> No
         with pytest.raises(NotSupportedForLearner):
             client.get(b"k")
     wait_until(lambda: "\netcd_server_is_learner 1\n" in metrics(learner), "metrics say so", 3.0)
+
+
+def test_clients_leave_a_learner_that_is_their_first_endpoint(one: Cluster) -> None:
+    start_joining(one, new_node(one, "node1"), is_learner=True)
+    native = [each.endpoint for each in reversed(one.nodes)]
+    web = [f"http://127.0.0.1:{each.client_port}" for each in reversed(one.nodes)]
+    with Client(web, timeout=10.0) as client:
+        client.put(b"k", b"v")
+    for endpoints in (native, web):
+        with Client(endpoints, timeout=10.0) as client:
+            assert next(client.watch(b"k", start_revision=1).events()).kv.value == b"v"
+    with Client(native, timeout=10.0) as client:
+        client.user_add("root", "secret")
+        client.user_grant_role("root", "root")
+        client.auth_enable()
+    assert "transferred" in Control(native)("--user=root:secret", "move-leader", "node0")
 
 
 def test_a_voter_that_is_ready_takes_writes(one: Cluster) -> None:

@@ -59,6 +59,7 @@ from zetcd.errors import (
     NoLeader,
     NotCapable,
     NotConnected,
+    NotSupportedForLearner,
     RequestTooLarge,
     RetryClass,
     SessionExpired,
@@ -135,6 +136,7 @@ class ClientSession:
         self._refusals: dict[str, ZetcdError] = {}
         self._last_id = 0
         self._inflight: dict[int, Call] = {}
+        #: 0 = the member is a learner, and is left as soon as it has answered every write.
         self._inflight_max = 1
         self._ping_interval = options.ping_interval
         self._dead_after = 3 * options.ping_interval
@@ -221,6 +223,10 @@ class ClientSession:
     def _send_waiting(self, now: float) -> None:
         if self.state is not SessionState.READY:
             return
+        if not self._inflight_max and not self._has_unanswered_write():
+            # The calls that were refused come first, in their order.
+            self._waiting = deque(sorted(self._waiting, key=lambda call: call.request_id or _FAR))
+            self._end_connection(NotSupportedForLearner(), now)
         while self._waiting and len(self._inflight) < self._inflight_max:
             call = self._waiting.popleft()
             if not call.is_done:
@@ -373,7 +379,7 @@ class ClientSession:
         self._failures = self._unavailable_count = 0
         self._revision = result.header.revision
         self._succeed(call, result)
-        if self._waiting:
+        if self._waiting or not self._inflight_max:
             self._send_waiting(now)
 
     def _on_partial(self, header: FrameHeader, body: memoryview, now: float) -> None:
@@ -409,6 +415,12 @@ class ClientSession:
             call.attempts += 1
             self._waiting.appendleft(call)
             self._log_in_after(call.request_id, now)
+            return
+        if self._should_leave_learner(error):
+            call.is_sent = False
+            call.last_error = error
+            self._waiting.append(call)
+            self._inflight_max = 0
             return
         if isinstance(error, UnknownMessage):
             error = NotCapable(
@@ -448,6 +460,10 @@ class ClientSession:
             self._log_in_after(stream_id, now)
             if self.state is SessionState.READY and stream.can_open:
                 self.watches.open(stream, self.welcome)
+            return
+        if self._should_leave_learner(error):
+            self._inflight_max = 0
+            self._send_waiting(now)
             return
         self.watches.fail(stream, error)
         if isinstance(error, NoLeader):
@@ -535,6 +551,8 @@ class ClientSession:
         self._login.token = ""
         if is_needless(error):
             self._serve(now)
+        elif self._should_leave_learner(error):
+            self._end_connection(error, now)
         elif isinstance(error, AuthFailed) or error.retry is RetryClass.NEVER:
             self._fail_everything(error)
             self._serve(now)
@@ -611,10 +629,15 @@ class ClientSession:
         """Try another member if this one does not serve, unless that would leave outcomes unknown."""
         if len(self.options.endpoints) < 2 or now < self._ready_at + _MOVE_INTERVAL_SECONDS:
             return
-        if self.state is SessionState.READY and all(
-            call.is_repeatable for call in self._inflight.values()
-        ):
+        if self.state is SessionState.READY and not self._has_unanswered_write():
             self._end_connection(NotConnected(f"{self._endpoint}: {error}"), now)
+
+    def _should_leave_learner(self, error: ZetcdError) -> bool:
+        """Say whether a learner has refused, and another endpoint may be a voter."""
+        return isinstance(error, NotSupportedForLearner) and len(self.options.endpoints) > 1
+
+    def _has_unanswered_write(self) -> bool:
+        return not all(call.is_repeatable for call in self._inflight.values())
 
     def close(self) -> list[object]:
         """End the session; returns the waiters of calls and watches that are left without an end.

@@ -14,7 +14,7 @@ from zetcd.ctl.go_text import parse_uint, quote
 from zetcd.ctl.groups import CtlGroup
 from zetcd.ctl.printer import LeaderMoved, MemberAdded, MemberChange
 from zetcd.ctl.replace import replace_member
-from zetcd.errors import ZetcdError
+from zetcd.errors import NotSupportedForLearner, ZetcdError
 
 #: From this length on, a hexadecimal number is taken for an id without asking for the members.
 _ID_DIGITS_MIN: Final = 13
@@ -172,5 +172,7 @@ def move_leader(cli: Cli, arguments: tuple[str, ...]) -> None:
 def _leader_id(client: Client) -> int:
     try:
         return client.status().leader
+    except NotSupportedForLearner:
+        return 0  # It has refused the log-in, and does not lead.
     except ZetcdError as error:
         raise CtlError(str(error)) from error
