@@ -130,7 +130,7 @@ def test_a_replacement_is_refused_interrupted_resumed_and_not_repeated(cluster):
         assert running.interrupt() == 5
     settings = [each[2:] for each in lines if each.startswith("# ") and " = " in each]
     shutil.rmtree(third.data_dir)
-    # The printed ports of clients follow from the peer port, and may be taken here.
+    assert not [each for each in settings if each.startswith("listen-")]
     chosen = [each.strip() for each in settings if each.startswith("initial-cluster")]
     third.write_config(chosen[0].split('"')[1], chosen[1])
     third.start()

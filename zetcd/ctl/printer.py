@@ -109,6 +109,8 @@ class MemberAdded(NamedTuple):
     response: MemberAddResponse
     #: A person reads it, and will copy from it.
     is_for_people: bool = False
+    #: It takes the place of a member, and keeps the other settings of that one.
+    is_replacement: bool = False
 
     def initial_cluster(self) -> str:
         """Return the members as the new one's configuration names them."""

@@ -215,7 +215,9 @@ class _Replacement:
             if not self._has_added:
                 self._say(f"Resuming: the learner for {printable(name)} was added before.")
             urls = ",".join(move.member.peer_urls)
-            self._cli.show(MemberAdded(name, urls, cluster_id, added, sys.stdout.isatty()))
+            self._cli.show(
+                MemberAdded(name, urls, cluster_id, added, sys.stdout.isatty(), is_replacement=True)
+            )
             self._say(f"Start {printable(name)} with these settings and an empty data directory.")
         self._say(move.text if self._waits else f"To finish, once it runs: {self.again}")
         return not self._waits

@@ -64,6 +64,9 @@ from zetcd.messages.watch import WatchResponse
 _CLIENT_PORT: Final = -1
 _NATIVE_PORT: Final = 2
 _EVERY_ADDRESS: Final = "0.0.0.0"  # noqa: S104 - for a machine that is known by its name only
+#: The cluster does not know these settings of a new member. etcd has variables for the first three.
+_GUESSED_VARIABLES: Final = ("listen-peer-urls", "listen-client-urls", "advertise-client-urls")
+_GUESSED: Final = (*_GUESSED_VARIABLES, "listen-native-client-urls")
 
 
 def render(what: Printable, _origin: Origin, is_hex: bool) -> bytes:
@@ -298,7 +301,7 @@ _WRITERS: Final = cast(
 def settings(added: MemberAdded) -> dict[str, str | list[str]]:
     """Return the settings of the new member by their names in zetcd's configuration.
 
-    The peer URLs were given. Where it serves clients follows from them: on the same machine, with the scheme
+    The peer URLs were given. Where it serves clients is guessed from them: on the same machine, with the scheme
     of the other members.
     """
     peers = [urlsplit(url) for url in added.response.member.peer_urls]
@@ -321,18 +324,27 @@ def lines(added: MemberAdded) -> Iterator[str]:
 
     On a terminal the configuration can be copied as it stands. Elsewhere its lines are comments, so that a
     program that reads the variables is not disturbed.
+
+    A replacement has the old member's settings, which no guess must overwrite. Programs get the guessed
+    variables all the same: they may start a member with nothing else.
     """
     chosen = settings(added)
     yield f"ETCD_NAME={quote(added.name)}"
     yield f"ETCD_INITIAL_CLUSTER={quote(added.initial_cluster())}"
     yield f"ETCD_INITIAL_ADVERTISE_PEER_URLS={quote(added.peer_urls)}"
     yield 'ETCD_INITIAL_CLUSTER_STATE="existing"'
-    for name in ("listen-peer-urls", "listen-client-urls", "advertise-client-urls"):
-        yield f"ETCD_{name.upper().replace('-', '_')}={quote(','.join(chosen[name]))}"
+    has_guesses = not (added.is_replacement and added.is_for_people)
+    if has_guesses:
+        for name in _GUESSED_VARIABLES:
+            yield f"ETCD_{name.upper().replace('-', '_')}={quote(','.join(chosen[name]))}"
     yield ""
+    if has_guesses:
+        yield "# The listen URLs and client URLs are guessed from the peer URLs: check them."
     mark = "" if added.is_for_people else "# "
     yield "# For zetcd's configuration file:"
     for name, value in chosen.items():
+        if added.is_replacement and name in _GUESSED:
+            continue
         shown = quote(value) if isinstance(value, str) else f"[{', '.join(map(quote, value))}]"
         yield f"{mark}{name} = {shown}"
     yield from _still_needed(added, chosen)
@@ -340,6 +352,9 @@ def lines(added: MemberAdded) -> Iterator[str]:
 
 def _still_needed(added: MemberAdded, chosen: dict[str, str | list[str]]) -> Iterator[str]:
     """Yield comments on the settings that no member tells."""
+    if added.is_replacement:
+        yield "# Keep the old member's other settings, such as its listen URLs and client URLs."
+        yield "# If the address has changed, write the new one in those URLs."
     sections = []
     if any(each.startswith("https:") for each in added.response.member.peer_urls):
         sections.append("[peer-transport-security]")

@@ -93,3 +93,19 @@ def test_what_tls_needs_beside_it_is_named(tmp_path: Path) -> None:
 def test_a_program_reads_nothing_but_variables() -> None:
     lines = added_lines(added("http://a:2380", "http://b:2380")._replace(is_for_people=False))
     assert all(each[:5] in ("", "ETCD_") or each.startswith("# ") for each in lines[2:])
+
+
+def test_a_replacement_shows_people_only_what_the_cluster_knows() -> None:
+    what = added("tcp://localhost:1380", "tcp://localhost:2380")._replace(is_replacement=True)
+    text = "\n".join(added_lines(what))
+    known = ["name", "initial-advertise-peer-urls", "initial-cluster", "initial-cluster-state"]
+    assert re.findall(r"(\S+) = ", text) == known
+    assert set(re.findall(r"://([\w.:]+)", text)) == {"localhost:1380", "localhost:2380"}
+    assert "Keep the old member's other settings" in text
+
+
+def test_programs_get_all_variables_of_a_replacement_and_guesses_are_marked() -> None:
+    new = added("http://a:2380", "http://b:2380")._replace(is_for_people=False)
+    replacement = new._replace(is_replacement=True)
+    assert pasted_environment(replacement) == pasted_environment(new)
+    assert all("are guessed" in "".join(added_lines(each)) for each in (new, replacement))
