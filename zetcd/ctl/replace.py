@@ -227,10 +227,8 @@ class _Replacement:
         answers = survey(self._cli)
         verdict = concluded(answers)
         if verdict.writes in (Writes.STOPPED, Writes.UNKNOWN):
-            found = [each.text for each in verdict.findings if not verdict.seen_by]
-            reason = " ".join([verdict.summary, *found])
             code = Exit.ERROR if any(each.verdict for each in answers) else Exit.BAD_CONNECTION
-            raise self._refusal(f"no member with a quorum answers. {reason}", code)
+            raise self._refusal(why_unusable(verdict), code)
         for each in answers:
             if each.verdict is not None and self._stays(each.verdict):
                 return self._cli.client_of(each.endpoint)
@@ -254,6 +252,15 @@ class _Replacement:
         if text != self._said:
             self._said = text
             sys.stderr.write(f"{text.rstrip()}\n")
+
+
+def why_unusable(verdict: Verdict) -> str:
+    """Return why no endpoint can change the members. Of several clusters none is chosen: a removal is final."""
+    for each in verdict.findings:
+        if each.code == "different-clusters":
+            return "\n  ".join([each.text, *(printable(step.text) for step in each.steps)])
+    found = [each.text for each in verdict.findings if not verdict.seen_by]
+    return " ".join(["no member with a quorum answers.", verdict.summary, *found])
 
 
 def _may_pass(error: CtlError | ZetcdError) -> bool:
