@@ -78,8 +78,6 @@ class Seen(NamedTuple):
     serves_from: Index | None = None
     log_counts: bool = False
     wants_snapshot: bool = False
-    #: The leader's version offers no snapshot to a member that has its log, and all other voters are well.
-    needs_new_log: bool = False
     lacks_checkpoint: bool = False
 
     @property
@@ -202,10 +200,6 @@ class RepairPolicy:
         self._wants_snapshot = seen.wants_snapshot
         if seen.wants_snapshot and not self.is_open(Part.STORE):
             self._begin(Part.STORE, now, counts=False)
-        if seen.wants_snapshot and seen.needs_new_log:
-            reason = "a leader of an earlier version sends a snapshot only to a new log"
-            self.found(Found(DamageFound(Part.LOG, reason), is_certain=False), now)
-            self.has_others = True
         if seen.other_voters is not None:
             self._has_asked_store = True
             if seen.serves:

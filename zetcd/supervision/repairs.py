@@ -39,7 +39,6 @@ from zetcd.telemetry import log as telemetry
 
 _FILES: Final = OSFileSystem()
 _WAY_OUT: Final = 'See "Damaged data" in docs/troubleshooting.md'
-_WITHOUT_REFILL: Final = ("0.1.0", "0.2.0", "0.3.0")
 #: An empty file beside the log of a member that is not the only voter. Without log and store nothing else tells.
 _OTHERS_NAME: Final = "other-voters"
 _STORE_FILES: Final = (TABLES_NAME, "lock.mdb")
@@ -56,17 +55,7 @@ def seen_of(apply: Mapping[str, str], raft: Mapping[str, str], view: ClusterView
         None if view is None else view.own.serves_from,
         raft.get("log") == "counts",
         "wants_snapshot" in raft,
-        view is not None and _has_old_leader(view),
     )
-
-
-def _has_old_leader(view: ClusterView) -> bool:
-    own = view.own
-    lead = next((each for each in view.reports if each.id == own.leader == each.leader), None)
-    if lead is None or lead.version not in _WITHOUT_REFILL:
-        return False
-    others = [each for each in lead.followers if each.id != own.id and not each.is_learner]
-    return all(each.is_heard and not each.is_recovering for each in others)
 
 
 class Repairs:

@@ -77,12 +77,10 @@ def test_the_fourth_damage_in_a_day_is_the_last(
     assert ("its disk or its memory is bad" in policy.step(WELL, NOBODY, seconds).stop) is gives_up
 
 
-def test_with_an_earlier_leader_a_snapshot_comes_only_with_a_new_log(policy: RepairPolicy) -> None:
+def test_waiting_for_a_snapshot_is_a_repair_of_the_store(policy: RepairPolicy) -> None:
     waiting = Seen(0, 0, 9, log_counts=True, wants_snapshot=True)
     assert policy.step(waiting, NOBODY, 0) == Steps()
     assert policy.part is Part.STORE
-    (found,) = policy.step(waiting._replace(needs_new_log=True), NOBODY, 0).set_aside
-    assert (found.damage.part, found.is_certain) == (Part.LOG, False)
 
 
 @pytest.mark.parametrize(

@@ -11,12 +11,13 @@ import pytest
 from zetcd.apply import Identity, initialise
 from zetcd.config import Config
 from zetcd.messages.damage import DamageFound, Part
+from zetcd.messages.health import ClusterView, Follower, MemberReport
 from zetcd.runtime.files.checkpoints import CheckpointFiles
 from zetcd.runtime.files.durable import OSFileSystem
 from zetcd.runtime.lmdb.checkpoint import LmdbSource, store_maker
 from zetcd.snapshot.checkpoint_format import PARTIAL_SUFFIX
 from zetcd.supervision.repair_policy import Found, Seen
-from zetcd.supervision.repairs import Repairs
+from zetcd.supervision.repairs import Repairs, seen_of
 
 WELL = Seen(applied=9, other_voters=0, serves_from=9, log_counts=True)
 
@@ -116,3 +117,15 @@ def test_a_write_to_the_new_store_is_progress_once(config: Config) -> None:
     assert not repairs.has_loaded_more()
     Path(config.store_dir(), "data.mdb" + PARTIAL_SUFFIX).write_bytes(b"rows")
     assert [repairs.has_loaded_more(), repairs.has_loaded_more()] == [True, False]
+
+
+def test_a_member_without_a_store_keeps_its_log_under_an_earlier_leader(config: Config) -> None:
+    segment = Path(config.wal_dir, "00000000-0000000000000001.wal")
+    segment.parent.mkdir()
+    segment.touch()
+    lead = MemberReport(2, "b", "0.3.0", leader=2, followers=(Follower(1), Follower(3)))
+    view = ClusterView(1, MemberReport(1, "a", "0.4.0", leader=2), reports=(lead,))
+    raft = {"log": "counts", "wants_snapshot": "9"}
+    seen = seen_of({"applied": "0", "other_voters": "0"}, raft, view)
+    assert not Repairs(config).advance(seen, frozenset(), 0.0)
+    assert segment.exists()
