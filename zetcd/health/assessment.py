@@ -136,7 +136,7 @@ def _writes(roster: Roster) -> Writes:
     if not roster.has_quorum:
         # A leader that has not reported may hear members that the assessing one does not.
         return Writes.UNKNOWN if lead is None else Writes.STOPPED
-    if roster.is_stalled or has_no_store(roster):
+    if roster.is_stalled or not roster.serves_clients:
         return Writes.STOPPED
     is_refused = roster.alarms or roster.waits_for_keys or failures_of(roster, roster.own)
     return Writes.REFUSED if is_refused else Writes.WORK
@@ -203,9 +203,15 @@ def _failing(roster: Roster, writes: Writes) -> str:
     leader = label(roster.leader)
     if writes is Writes.UNKNOWN:
         return f"Not known whether writes work. {name} follows {leader}, but {reach}; {needed}."
-    if roster.has_quorum and is_leader_busy(roster):
-        return f"Writes wait. The leader {leader} is executing a large request."
     if roster.has_quorum:
-        return f"Writes are stopped. The leader {leader} cannot commit them."
+        return _stopped_with_quorum(roster, leader)
     # The members that it does not reach may have elected another leader.
     return f"Writes through {name} are stopped. The leader {leader} {reach}; {needed}."
+
+
+def _stopped_with_quorum(roster: Roster, leader: str) -> str:
+    if is_leader_busy(roster):
+        return f"Writes wait. The leader {leader} is executing a large request."
+    if roster.is_stalled:
+        return f"Writes are stopped. The leader {leader} cannot commit them."
+    return "Writes are stopped. No voting member serves clients until it has caught up or repaired its files."

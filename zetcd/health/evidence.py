@@ -9,7 +9,7 @@ from typing import Final
 from zetcd.health.roster import Roster
 from zetcd.health.service import READ_LOG
 from zetcd.health.verdict import Finding, MemberHealth, MemberState, Severity, Step
-from zetcd.health.words import label
+from zetcd.health.words import label, listed
 from zetcd.messages.health import ArchiveCondition, MemberReport, WriteFailure
 from zetcd.messages.request_text import printable
 
@@ -97,7 +97,7 @@ def _steps(code: str, name: str, *, is_slow: bool) -> tuple[Step, ...]:
 
 
 def backup_findings(roster: Roster) -> Iterator[Finding]:
-    """Yield each archiver that is dead or behind; only a note while that of another member keeps up."""
+    """Yield a failed proof, and each archiver that is dead or behind: a note while another one keeps up."""
     if not roster.has_quorum or roster.is_stalled:
         # An entry that is not committed waits for the archive, too.
         return
@@ -109,8 +109,13 @@ def backup_findings(roster: Roster) -> Iterator[Finding]:
     }
     current = [member for member, archive in archives.items() if archive == ArchiveCondition()]
     for member, archive in archives.items():
-        if member not in current:
+        if archive.behind_seconds or archive.silent_seconds:
             yield _backup(member, archive, current)
+    if failed := [member for member, archive in archives.items() if archive.has_failed_proof]:
+        text = f"The archive of {listed(failed)} has failed its last proof, so a restore may fail."
+        step = Step('Save a snapshot. Then see "Prove it" in docs/backups.md.')
+        ids = tuple(each.id for each in failed)
+        yield Finding("backup-proof-failed", Severity.WARNING, text, (step,), ids)
 
 
 def _backup(

@@ -14,6 +14,9 @@ from zetcd.messages.request_text import printable
 
 REPAIRING: Final = "member-repairing"
 _RUNBOOK: Final = '"Damaged data" in docs/troubleshooting.md'
+_SHARED_DAMAGE: Final = '"Damage in every member" in docs/troubleshooting.md'
+#: Leaders of these versions send no snapshot to a member that has its log.
+_WITHOUT_REFILL: Final = ("0.1.0", "0.2.0", "0.3.0")
 
 
 def is_repairing(member: MemberHealth, roster: Roster) -> bool:
@@ -23,9 +26,10 @@ def is_repairing(member: MemberHealth, roster: Roster) -> bool:
 
 
 def has_no_store(roster: Roster) -> bool:
-    """Return whether every voter that answers waits for the snapshot of another one."""
+    """Return whether a voter waits for a snapshot, and no voter that answers could send one."""
     reports = [roster.reports.get(each.id) for each in roster.voters if each.answers]
-    return bool(reports) and all(each and each.condition.repair.wants_snapshot for each in reports)
+    others = [each for each in reports if not (each and each.condition.repair.wants_snapshot)]
+    return len(others) < len(reports) and all(each and each.is_recovering for each in others)
 
 
 def without_members(own: MemberReport) -> str:
@@ -53,12 +57,17 @@ def _repairing(member: MemberHealth, report: MemberReport, roster: Roster) -> Fi
     name, repair = label(member), report.condition.repair
     text = f"{name} repairs its damaged {printable(repair.part)}, and serves nothing meanwhile."
     if not _has_source(report, roster):
+        runbook = _SHARED_DAMAGE if has_no_store(roster) else _RUNBOOK
         steps = (
             Step("Start the members that are down: one of them may have intact files."),
-            Step(f"Keep all data directories. If no member is left, follow {_RUNBOOK}."),
+            Step(f"Keep all data directories. If no member is left, follow {runbook}."),
         )
         text += " It needs another member's data, and no leader has them."
         return Finding(REPAIRING, Severity.CRITICAL, text, steps, (member.id,))
+    if repair.wants_snapshot and roster.leader and roster.leader.version in _WITHOUT_REFILL:
+        text += f" It needs a snapshot, and a leader of {roster.leader.version} sends none."
+        step = Step('Keep it running. See "Damage during an upgrade" in docs/troubleshooting.md.')
+        return Finding(REPAIRING, Severity.WARNING, text, (step,), (member.id,))
     if repair.wants_snapshot:
         text += " It gets a snapshot from the leader."
     elif report.is_recovering:

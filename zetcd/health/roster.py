@@ -51,6 +51,12 @@ class Roster(NamedTuple):
         return self.leader is not None and self.voting_count >= self.quorum
 
     @property
+    def serves_clients(self) -> bool:
+        """Whether a voter in reach has a store to answer from; one without a report is taken to."""
+        reports = (self.reports.get(each.id) for each in self.voters if each.answers)
+        return any(obstacle_of(each, Need.READING) is None for each in reports)
+
+    @property
     def is_stalled(self) -> bool:
         """Whether the leader commits nothing, or executes one entry, long enough that writes time out."""
         lead = self.leader_report

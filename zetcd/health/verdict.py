@@ -40,7 +40,7 @@ class Writes(StrEnum):
     #: There is a quorum, and writes fail all the same: an alarm is on, the assessing member has seen it,
     #: or the cluster is a standby.
     REFUSED = "refused"
-    #: There is no leader, or it cannot commit.
+    #: There is no leader, it cannot commit, or no voter serves clients.
     STOPPED = "stopped"
     UNKNOWN = "unknown"
 

@@ -26,6 +26,8 @@ class ArchiveCondition(Message, frozen=True):
     behind_seconds: int = 0
     #: For this time the archiver has not polled the member, if that is too long.
     silent_seconds: int = 0
+    #: The last proof that the archive records has failed.
+    has_failed_proof: bool = False
 
 
 class ReplicatorReport(Message, frozen=True):

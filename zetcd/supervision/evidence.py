@@ -68,14 +68,14 @@ class ArchiverWatch:
         if now - self._checked_at > _PAUSE_SECONDS:
             self._heard_at = now
         self._checked_at, silent, every = now, now - self._heard_at, self._every
-        if every is None or silent >= _SILENT_SECONDS:
-            summary = self._summary()
-            if summary is not None and summary.every_seconds is not None:
-                every = summary.every_seconds
+        summary = self._summary() or Summary()
+        if (every is None or silent >= _SILENT_SECONDS) and summary.every_seconds is not None:
+            every = summary.every_seconds
         allowed = _UNKNOWN_SECONDS if every is None else every or _ONCE_SECONDS
         return ArchiveCondition(
             int(lag_seconds) if lag_seconds >= allowed + _LATE_SECONDS else 0,
             int(silent) if every and silent >= _SILENT_SECONDS else 0,
+            has_failed_proof=bool(summary.proof_time) and not summary.proved_revision,
         )
 
 

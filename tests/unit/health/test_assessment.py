@@ -15,7 +15,7 @@ from zetcd.health import Status, Writes, assess, most_informed
 from zetcd.health.replacement import Action, Order, next_move
 from zetcd.health.verdict import from_json
 from zetcd.messages.damage import RepairCondition
-from zetcd.messages.health import ClusterView, MemberReport
+from zetcd.messages.health import ArchiveCondition, ClusterView, MemberReport
 
 STATES = (
     "",
@@ -108,6 +108,66 @@ def test_writes_are_not_said_to_work_if_no_member_has_a_store():
     verdict = assess(replace(view, own=without_store(view.own)), NOW)
     assert verdict.writes is Writes.STOPPED
     assert "no member with an intact store" in verdict.summary
+
+
+def with_new_log(report):
+    replace = msgspec.structs.replace
+    condition = replace(report.condition, repair=RepairCondition("log"))
+    return replace(report, condition=condition, is_recovering=True, serves_from=None)
+
+
+def rebuilding(report):
+    replace = msgspec.structs.replace
+    return replace(report, condition=replace(report.condition, repair=RepairCondition("store")))
+
+
+def replaying(report):
+    return msgspec.structs.replace(report, serves_from=report.applied + 1)
+
+
+def serving(report):
+    return report
+
+
+def verdict_with(*changes):
+    view = view_of(described("a leader\nb\nc"))
+    pairs = zip(changes, (view.own, *view.reports), strict=True)
+    own, *reports = (change(report) for change, report in pairs)
+    return assess(msgspec.structs.replace(view, own=own, reports=tuple(reports)), NOW)
+
+
+def test_writes_are_said_to_work_only_while_a_voter_serves_clients():
+    voting = (without_store, rebuilding, replaying, serving)
+    for changes in itertools.product(voting, voting, (*voting, with_new_log)):
+        verdict = verdict_with(*changes)
+        assert verdict.writes is (Writes.WORK if serving in changes else Writes.STOPPED)
+        assert "cannot commit" not in verdict.summary
+
+
+@pytest.mark.parametrize("third", [without_store, with_new_log, rebuilding, serving])
+def test_the_runbook_for_shared_damage_is_named_only_if_no_member_can_help(third):
+    steps = verdict_with(without_store, without_store, third).findings[0].steps
+    is_named = any('"Damage in every member"' in each.text for each in steps)
+    assert is_named is (third in (without_store, with_new_log))
+
+
+def test_no_snapshot_is_promised_from_an_earlier_leader():
+    def earlier(report):
+        return msgspec.structs.replace(report, version="0.3.0")
+
+    finding = verdict_with(earlier, without_store, earlier).findings[0]
+    assert "sends none" in finding.text
+    assert '"Damage during an upgrade"' in finding.steps[0].text
+
+
+def test_a_failed_proof_is_a_warning_although_the_archiver_keeps_up():
+    def unproved(report):
+        archive, replace = ArchiveCondition(has_failed_proof=True), msgspec.structs.replace
+        return replace(report, condition=replace(report.condition, archive=archive))
+
+    verdict = verdict_with(serving, unproved, unproved)
+    assert verdict.status is Status.WARNING
+    assert [each.code for each in verdict.findings] == ["backup-proof-failed"]
 
 
 def test_a_member_that_has_lost_the_member_table_with_its_store_names_the_way_out():

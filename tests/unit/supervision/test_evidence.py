@@ -41,6 +41,14 @@ def test_a_dead_archiver_is_noticed_without_writes_and_after_a_restart():
     assert watch.condition(0, 21) == CURRENT
 
 
+def test_a_failed_proof_is_reported_until_one_passes():
+    summaries = [Summary(proof_time=5)]
+    watch = ArchiverWatch(lambda: summaries[-1])
+    assert after(watch, 1, every=10).has_failed_proof
+    summaries.append(Summary(proof_time=6, proved_revision=9))
+    assert watch.condition(0, 2) == CURRENT
+
+
 def test_a_pause_of_the_member_is_not_taken_for_one_of_the_archiver():
     watch = ArchiverWatch(lambda: None)
     assert after(watch, 3, every=10) == watch.condition(0, 100) == CURRENT
