@@ -1,6 +1,7 @@
 """Everything that a stopped member has, wherever it is: in its store, its log, its checkpoints.
 
     store                   log               checkpoints                 what is read
+    believed                whole             one beyond both             that one
     believed                ends with it      -                           the store
     believed                continues         -                           a copy of the store, and the rest of the log
     believed                damaged or gone   -                           the store; what only the log had is lost
@@ -10,6 +11,7 @@
     gone or not believed    damaged or gone   -                           nothing: `WalCorruption`, `DataDirMismatch`
 
 Everything in the log counts: an entry at its end may have been acknowledged, even if this member had not heard of it.
+Without a complete log, a store that never had a key is `NothingToRestore`: it says nothing about the cluster.
 """
 
 from __future__ import annotations
@@ -31,9 +33,12 @@ from zetcd.offline.check.plan import Base, plan_replay
 from zetcd.offline.check.replay import Replay
 from zetcd.offline.check.report import CheckResult
 from zetcd.offline.check.store import open_store, probe
+from zetcd.runtime.files.checkpoints import CheckpointFiles
+from zetcd.runtime.files.damaged_files import DAMAGED_NAME
 from zetcd.runtime.files.durable import OSFileSystem
 from zetcd.runtime.lmdb import trust as lmdb_trust
 from zetcd.runtime.lmdb.backend import LmdbBackend
+from zetcd.scalars import Index
 from zetcd.wal.log_index import LogIndex
 
 _OTHER_WAYS: Final = (
@@ -158,14 +163,39 @@ def everything_of(
         if distrust:
             say(distrust)
             raise
-        say(f"the store is whole, and may lack the last writes, which only the log had: {error}")
         with closing(open_store(paths.store_dir)) as store:
+            _refuse_empty(store, error.detail)
+            say(
+                f"the store is whole, and may lack the last writes, which only the log had: {error}"
+            )
             yield store
         return
     if distrust:
         say(f"{distrust}; it is rebuilt from checkpoint and log")
     with closing(log), _opened(paths, log, scratch, is_believed=not distrust) as store:
+        if reason := log.why_incomplete():
+            _refuse_empty(
+                store,
+                f"{reason}. If there are checkpoints below {paths.data_dir / DAMAGED_NAME}, copy them into "
+                f"{paths.checkpoint_dir}; else {_OTHER_WAYS}",
+            )
+            say(f"this member may lack the last writes: {reason}")
         yield store
+
+
+def _refuse_empty(store: LmdbBackend, reason: str) -> None:
+    with store.read() as transaction:
+        if load_state(transaction).current_revision <= 1:
+            raise NothingToRestore(f"the export would be empty: {reason}")
+
+
+def _has_checkpoint_above(paths: MemberPaths, cluster_id: int, index: Index) -> bool:
+    """Return whether a whole one is there; none is read unless a name says so."""
+    names = CheckpointFiles(OSFileSystem(), str(paths.checkpoint_dir), cluster_id).names()
+    if all(each.index <= index for each in names):
+        return False
+    bases = Checkpoints(paths.checkpoint_dir, cluster_id, no_progress).bases
+    return any(each.index > index for each in bases)
 
 
 @contextmanager
@@ -178,7 +208,10 @@ def _opened(
             with store.read() as transaction:
                 state = load_state(transaction)
             place = place_of(state, log.index)
-            if place is Place.BEYOND or state.consistent_index == log.index.last_index:
+            newest = max(state.consistent_index, log.index.last_index)
+            if _has_checkpoint_above(paths, log.cluster_id, newest):
+                place = Place.BEFORE
+            elif place is Place.BEYOND or state.consistent_index == log.index.last_index:
                 yield store
                 return
     with tempfile.TemporaryDirectory(prefix="zetcd-store-", dir=scratch) as name:

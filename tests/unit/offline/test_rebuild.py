@@ -13,7 +13,7 @@ from tests.doubles.backend import MemoryBackend
 from tests.unit.offline.check.member_files import MAP_BYTES, MemberFiles, history
 from zetcd.errors import ExitCode
 from zetcd.etcd_snapshot import Import, ImportOptions
-from zetcd.messages.raft import LogEntry
+from zetcd.messages.raft import Life, LogEntry
 from zetcd.mvcc.state import load_state
 from zetcd.runtime.lmdb import trust as lmdb_trust
 from zetcd.runtime.lmdb.backend import LmdbBackend
@@ -64,7 +64,7 @@ def test_the_log_has_what_the_store_lacks(
 ) -> None:
     files = MemberFiles(tmp_path / "member")
     # Of the last entries it is not known that they are committed.
-    files.write_log(LOG, commit=LAST - 5)
+    files.write_log(LOG, commit=LAST - 5, life=Life(1))
     files.write_store(LOG[:20] if case == "behind" else LOG)
     if case == "gone":
         shutil.rmtree(files.paths.store_dir)
@@ -118,3 +118,40 @@ def test_what_cannot_be_had_is_named(tmp_path: Path, capsys: pytest.CaptureFixtu
         capsys.readouterr().err
     )
     assert not list(tmp_path.glob("out.db*"))
+
+
+@pytest.mark.parametrize(("logged", "applied"), [(0, 0), (20, 10), (10, 20), (0, 40), (40, 0)])
+def test_the_newest_of_store_checkpoint_and_new_log_is_exported(
+    tmp_path: Path, logged: int, applied: int, capsys: pytest.CaptureFixture[str]
+) -> None:
+    files = MemberFiles(tmp_path / "member")
+    files.replace_log(LOG[:logged])
+    files.write_store(LOG[:applied])
+    files.write_checkpoint(LOG[:30])
+    files.flip_bit(files.write_checkpoint(LOG), 5000)
+    newest = max(logged, applied, 30)
+    assert exported_revision(files) == revision_after(LOG[:newest], tmp_path / "expected")
+    assert "may lack the last writes" in capsys.readouterr().err
+
+
+@pytest.mark.parametrize("log", ["replaced", "new", "gone"])
+def test_a_member_that_has_lost_its_data_exports_no_empty_file(
+    tmp_path: Path, log: str, capsys: pytest.CaptureFixture[str]
+) -> None:
+    files = MemberFiles(tmp_path / "member")
+    files.write_store(())
+    if log == "replaced":
+        files.replace_log(())
+    elif log == "new":
+        files.write_log(LOG[:1], commit=1)
+    command = ["export", str(tmp_path / "out.db"), "--data-dir", str(files.paths.data_dir)]
+    assert run(command) == ExitCode.CORRUPTION
+    assert "the export would be empty" in capsys.readouterr().err
+    assert not list(tmp_path.glob("out.db*"))
+
+
+@pytest.mark.parametrize("life", [Life(1), Life(1, is_mute=True, restored_revision=1)])
+def test_a_cluster_without_keys_is_exported(tmp_path: Path, life: Life) -> None:
+    files = MemberFiles(tmp_path / "member")
+    files.write_log(LOG[:1], commit=1, life=life)
+    assert exported_revision(files) == 1

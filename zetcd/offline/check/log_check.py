@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Callable, Iterator
+from contextlib import suppress
 from dataclasses import dataclass, field
 from typing import Final
 
@@ -10,6 +11,7 @@ from zetcd.errors import WalCorruption
 from zetcd.messages.raft import LogEntry
 from zetcd.offline.check.report import CheckedPart, CheckResult
 from zetcd.runtime.files.durable import FileSystem
+from zetcd.runtime.files.history_file import read_history_file
 from zetcd.runtime.files.log_reader import LogReader, Segment
 from zetcd.runtime.files.log_scan import (
     BatchFound,
@@ -48,6 +50,16 @@ class LogContent:
     entries_count: int = 0
     log_bytes: int = 0
     tail: TailVerdict = field(default_factory=lambda: TailVerdict(Tail.CLEAN))
+    #: As in `HistoryState`.
+    is_outdated: bool = False
+
+    def why_incomplete(self) -> str:
+        """Return why it may lack entries that its member has acknowledged; empty = it has them."""
+        if self.is_outdated:
+            return "the log replaces a damaged one or is an old copy, and has not got the rest from a leader"
+        if self.index.life.is_mute and not self.index.life.restored_revision:
+            return "the log is new, and the other members have not admitted it"
+        return ""
 
     def entries(self, low: Index, high: Index) -> Iterator[tuple[LogEntry, ...]]:
         """Yield entries ``[low, high)``, all of which the log must hold, in bounded slices.
@@ -129,7 +141,12 @@ def read_log(
         WalCorruption: the log is damaged; the text says where.
         OSError: it cannot be read.
     """
-    return _Verification(filesystem, directory, progress).run()
+    content = _Verification(filesystem, directory, progress).run()
+    if content is not None:
+        # The entries can be read without that file.
+        with suppress(WalCorruption):
+            content.is_outdated = read_history_file(filesystem, directory)[1].is_outdated
+    return content
 
 
 def cluster_of(filesystem: FileSystem, directory: str) -> int | None:
@@ -149,9 +166,11 @@ def log_part(content: LogContent) -> CheckedPart:
     summary = f"entries {index.first_index} to {index.last_index}, each checksum and link verified"
     if tail.tail is Tail.TORN:
         summary += f"; the last batch is torn and will be cut at the next start: {tail.reason}"
+    if reason := content.why_incomplete():
+        summary += f"; {reason}"
     return CheckedPart(
         "log",
-        CheckResult.OK,
+        CheckResult.SKIPPED if content.is_outdated else CheckResult.OK,
         summary,
         {
             "segments": content.segments_count,

@@ -27,6 +27,7 @@ from zetcd.messages.storage import StorageAppend
 from zetcd.mvcc.backend import Table
 from zetcd.offline.check import MemberPaths
 from zetcd.runtime.files.checkpoints import CheckpointFiles
+from zetcd.runtime.files.damaged_files import set_log_aside
 from zetcd.runtime.files.durable import OSFileSystem
 from zetcd.runtime.files.log_storage import LogOptions, open_log
 from zetcd.runtime.lmdb import trust as lmdb_trust
@@ -92,6 +93,16 @@ class MemberFiles:
         if released:
             storage.release(released)
         storage.close()
+
+    def replace_log(self, entries: Sequence[LogEntry]) -> None:
+        """Begin a repair of the log, which gets as far as ``entries``."""
+        directory = str(self.paths.wal_dir)
+        set_log_aside(OSFileSystem(), directory, f"{directory}/damaged/log-1")
+        options = LogOptions(
+            cluster_id=CLUSTER_ID, member_id=MEMBER_ID, segment_bytes=8192, place=lambda: 1
+        )
+        open_log(OSFileSystem(), directory, options).close()
+        self.write_log(entries, commit=len(entries))
 
     def write_store(self, entries: Sequence[LogEntry], *, compacts: bool = True) -> None:
         lmdb_trust.open_directory(self.paths.store_dir, "nobody's boot")

@@ -70,6 +70,13 @@ def test_damaged_lists_of_free_pages_are_corruption(files: MemberFiles, harm: st
     assert path.read_bytes() == content
 
 
+def test_a_log_whose_repair_is_not_done_does_not_pass(files: MemberFiles) -> None:
+    files.replace_log(())
+    log = part_of(check_member(files.paths), "log")
+    assert log.verdict is CheckResult.SKIPPED
+    assert "has not got the rest from a leader" in log.summary
+
+
 def test_nothing_is_written(files: MemberFiles) -> None:
     (files.paths.store_dir / "lock.mdb").unlink(missing_ok=True)
     before = files.contents()
