@@ -17,7 +17,7 @@ from typing import Final
 import lmdb
 import msgspec
 
-from zetcd.errors import MissingEncryptionKey, NotCapable
+from zetcd.errors import ConfigError, MissingEncryptionKey, NotCapable
 from zetcd.keys.encryption import keys_of_environment
 from zetcd.runtime.lmdb.backend import LmdbBackend
 from zetcd.scrub import Finding, scrub_whole
@@ -70,7 +70,7 @@ def _main(directory: str) -> int:
     try:
         with closing(open_store(Path(directory))) as store, store.read() as transaction:
             findings = scrub_whole(transaction)
-    except MissingEncryptionKey:
+    except (ConfigError, MissingEncryptionKey):
         # No damage. The caller gets the same error when it opens the store.
         findings = []
     except (lmdb.Error, NotCapable) as error:

@@ -382,6 +382,10 @@ class LmdbReadTransaction:
             opened = self._tables[table] = self._open(table)
         return opened
 
+    def rows_count(self, table: Table) -> int:
+        """Return how many rows the file says that a table has."""
+        return self._transaction.stat(self._databases[table])["entries"]
+
     def _open(self, table: Table) -> ReadTable:
         if table >= len(self._databases):
             return _MissingTable()

@@ -42,6 +42,7 @@ from zetcd.runtime.lmdb.backend import (
     LmdbWriteTransaction,
 )
 from zetcd.runtime.lmdb.encoded_table import encoded
+from zetcd.runtime.lmdb.failures import damage
 from zetcd.runtime.lmdb.table import LmdbWriteTable, Pair
 from zetcd.runtime.processes.process import trim_heap
 
@@ -95,11 +96,17 @@ class Defragmentation:
         self.is_complete = False
 
     def step(self, pairs_max: int) -> None:
-        """Copy the next slice."""
+        """Copy the next slice.
+
+        Raises:
+            lmdb.CorruptedError: the store is damaged.
+        """
         if self.failure or self.is_complete:
             return
         pairs = self._following(pairs_max)
         if pairs:
+            if self._last is not None and pairs[-1] <= self._last:
+                raise damage(f"table {self._table.name.lower()}: the rows are out of order")
             try:
                 if (room := _room_beside(self.directory)) < 0:
                     raise no_room(str(self.directory), 0, room)
@@ -111,10 +118,21 @@ class Defragmentation:
             # Looked at now: by the next step a writer may have appended more, and again after that.
             if self._following(1):
                 return
+        self._check_count()
         if self._table == max(Table):
             self._complete()
         else:
             self._table, self._last = Table(self._table + 1), None
+
+    def _check_count(self) -> None:
+        """Refuse a table that has lost rows. The copy counts its own, so nothing would show the loss later."""
+        with self._source.read() as source, self.copy.read() as copy:
+            if self.converts(self._table):
+                counted, there = source.table(self._table).count(), copy.table(self._table).count()
+            else:
+                counted, there = source.rows_count(self._table), copy.rows_count(self._table)
+        if there != counted:
+            raise damage(f"table {self._table.name.lower()}: {there} of {counted} rows are there")
 
     def converts(self, table: Table) -> bool:
         """Whether the values of ``table`` are copied, and not its rows."""

@@ -65,7 +65,7 @@ def test_damaged_lists_of_free_pages_are_corruption(files: MemberFiles, harm: st
         content[root + struct.unpack_from("<H", content, root + 16)[0] + 17] ^= 1
     path.write_bytes(content)
     assert check_member(files.paths).verdict is CheckResult.CORRUPT
-    with pytest.raises(CorruptStore, match="Start the member"):
+    with pytest.raises(CorruptStore, match="Damaged data"):
         defragment(files.paths)
     assert path.read_bytes() == content
 

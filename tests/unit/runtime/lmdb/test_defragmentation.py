@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import mmap
 import resource
 import shutil
 from collections.abc import Iterator
@@ -57,6 +58,22 @@ def finish(store: DefragmentableStore) -> str:
     while (outcome := store.defragment_step()) is None:
         pass
     return outcome
+
+
+@pytest.mark.parametrize("has_checksums", [None, True])
+def test_a_copy_does_not_hide_that_a_row_is_lost(store, tmp_path, has_checksums) -> None:
+    with store.write() as transaction:
+        for number in range(5):
+            transaction.table(Table.LEASE).put(b"%8d" % number, b"a lease")
+    with (tmp_path / "db" / "data.mdb").open("r+b") as file, mmap.mmap(file.fileno(), 0) as mapped:
+        for page in range(0, len(mapped), mmap.PAGESIZE):
+            if mapped[page : page + mmap.PAGESIZE].endswith(b"0a lease", 0, -1):
+                # The end of the pointers to its nodes.
+                mapped[page + 12] -= 2
+    store.next_has_checksums = has_checksums
+    store.begin_defragmentation()
+    with pytest.raises(lmdb.CorruptedError, match="table lease: 4 of 5 rows are there"):
+        finish(store)
 
 
 KEYS = st.integers(0, 9).map(lambda number: b"%d" % number)
