@@ -122,13 +122,13 @@ class _Store:
         if state == "stopped":
             harm_content(self._file, rng)
         machine.backend = self._open()
-        if state == "stopped":
+        if state in ("stopped", "intact"):
             with machine.backend.read() as transaction:
                 check_newest(transaction)
         machine.restart()
-        if state == "running":
+        if state in ("running", "intact"):
             machine.applier._changes = self._remembered
-        if state != "stopped":
+        if state in ("running", "forgotten"):
             harm_content(self._file, rng)
 
 
@@ -141,6 +141,7 @@ def main(stores: int) -> None:
         for seed in seeds:
             with tempfile.TemporaryDirectory(prefix="zetcd-damaged-writes-") as directory:
                 store = _Store(Path(directory), Random(seed))
+                assert store.trial("intact", Random(seed)) is Result.RIGHT
                 counts.update(
                     (state, store.trial(state, Random(f"{seed} {number}")))
                     for state in _STATES

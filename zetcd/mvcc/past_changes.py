@@ -98,8 +98,9 @@ def _records(
     """
     for record_key, record in view.rev.scan(pack_key(main, sub), None):
         its_main, its_sub = unpack_key(record_key)
-        follows = its_sub == sub if its_main == main else its_main == main + 1 and not its_sub
-        if not follows:
+        # Nothing says how many changes a revision has. Most have one, and a search after each would double the work.
+        begins_next = its_main == main + 1 and its_sub == 0 and sub == 1
+        if not begins_next and (its_main != main or its_sub != sub):
             missing = pack_key(main, sub)
             if record_key < missing or view.rev.get(missing) is not None:
                 raise view.rev.damaged("the records are out of order")

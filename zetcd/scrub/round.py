@@ -20,8 +20,8 @@ _SMALL_TABLES: Final = tuple(
     each for each in Table if each is not Table.REV and each not in MULTI_VALUE_TABLES
 )
 #: What `check_newest` reads: some tens of milliseconds, or a thousand pages from a cold disk.
-_NEWEST_REVISIONS: Final = 512
-_NEWEST_ROWS_MAX: Final = 2 * _NEWEST_REVISIONS
+_NEWEST_REVISIONS: Final = (1, 2, 8, 32, 128, 512)
+_NEWEST_ROWS_MAX: Final = 1_024
 _UNDECODABLE: Final = (struct.error, msgspec.DecodeError, UnicodeDecodeError, IndexError)
 
 
@@ -75,7 +75,7 @@ def scrub_whole(transaction: ReadTransaction) -> list[Finding]:
 
 
 def check_newest(transaction: ReadTransaction) -> None:
-    """Check the part of a store that a write lost by the disk would spoil; the work does not grow with the store.
+    """Check the part of a store that a write lost by the disk would spoil, with bounded work.
 
     A new writer calls this, because it remembers no changes (`zetcd.mvcc.recent_changes`).
 
@@ -83,12 +83,16 @@ def check_newest(transaction: ReadTransaction) -> None:
         Exception: `ReadTable.damaged`, with the first finding.
     """
     findings: list[Finding] = []
-    first = max(0, load_state(transaction).current_revision - _NEWEST_REVISIONS)
-    small = [SmallTable(each, findings) for each in _SMALL_TABLES]
-    for check in (State(findings), *small, Records(findings, pack_key(first, 0))):
+    for check in (State(findings), *[SmallTable(each, findings) for each in _SMALL_TABLES]):
         _step(check, transaction, _NEWEST_ROWS_MAX)
-        if findings:
-            raise transaction.table(check.table).damaged(str(findings[0]))
+    last = load_state(transaction).current_revision
+    # Records are read forwards, so large ones must not use up a step before the newest are reached.
+    for revisions in _NEWEST_REVISIONS:
+        records = Records(findings, pack_key(max(0, last + 1 - revisions), 0))
+        if not _step(records, transaction, _NEWEST_ROWS_MAX) or revisions >= last:
+            break
+    if findings:
+        raise transaction.table(findings[0].table).damaged(str(findings[0]))
 
 
 def _step(check: Check, transaction: ReadTransaction, rows_max: int) -> bool:

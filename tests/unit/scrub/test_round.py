@@ -16,8 +16,10 @@ from zetcd.scrub import Scrub, check_newest
 from zetcd.scrub.round import FINDINGS_MAX
 
 
-def test_a_start_finds_that_a_lease_lacks_a_recent_key_of_a_large_store():
+@pytest.mark.parametrize("size", [10, 100_000])
+def test_a_start_finds_that_a_lease_lacks_a_recent_key_of_a_large_store(size):
     machine = filled(keys=1_500)
+    machine.ask(*[PutRequest(b"before", bytes(size))] * 50)
     machine.ask(PutRequest(b"new", b"", 7))
     with machine.backend.read() as transaction:
         check_newest(transaction)

@@ -10,7 +10,7 @@ import lmdb
 import pytest
 
 from tests.unit.apply.machine import Machine
-from zetcd.messages.kv import PutRequest
+from zetcd.messages.kv import PutRequest, TxnRequest
 from zetcd.mvcc.past_changes import read_past_changes
 from zetcd.mvcc.view import View
 from zetcd.runtime.lmdb.backend import LmdbBackend
@@ -51,6 +51,20 @@ def test_a_read_is_right_or_reports_damage(tmp_path, name):
                 found = dict(answers())
                 assert found == {at: expected[at] for at in found}, (target, source)
                 mapped[target : target + PAGE] = pages[target]
+
+
+def test_a_revision_does_not_lose_its_last_leaf(tmp_path):
+    with closing(LmdbBackend(tmp_path, map_bytes=1 << 24)) as backend:
+        with backend.write() as transaction:
+            transaction.convert(has_checksums=True)
+        # Two records fill a leaf.
+        puts = [PutRequest(key, key * (PAGE // 22)) for key in KEYS[:8]]
+        Machine(backend).ask(TxnRequest(success=puts[:4]), TxnRequest(success=puts[4:]))
+        with (tmp_path / "data.mdb").open("r+b") as file, mmap.mmap(file.fileno(), 0) as mapped:
+            lost, following = (mapped.find(puts[at].value) // PAGE * PAGE for at in (2, 4))
+            mapped.move(lost, following, PAGE)
+        with backend.read() as transaction, pytest.raises(lmdb.CorruptedError):
+            read_past_changes(View(transaction), 2, events_max=1, bytes_max=1)
 
 
 def is_leaf_of_keys(page):
