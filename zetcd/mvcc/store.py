@@ -8,7 +8,7 @@ request before the first change, so that a failed request leaves nothing behind.
 
 from __future__ import annotations
 
-from typing import Final
+from typing import Final, cast
 
 from zetcd.messages.kv import DeleteRangeRequest, Event, EventType, KeyValue, PutRequest
 from zetcd.messages.node import RevisionEvents
@@ -85,11 +85,11 @@ class StoreWriter:
         self._counts = counts or KeyCounts()
         self._recent = recent or RecentChanges()
         self._transaction = transaction
-        self._index = transaction.table(Table.INDEX)
-        self._append_record = transaction.table(Table.REV).append
         self.state = state
         #: Sees every change as soon as it is made.
         self.view = View(transaction, state, self._counts, self._recent)
+        self._index = cast(WriteTable, self.view.index)
+        self._append_record = cast(WriteTable, self.view.rev).append
         #: Changes of the open group, in sub-revision order.
         self.events: list[Event] = []
         #: Leases that have lost a key in the open group; some may have got another.

@@ -65,27 +65,34 @@ class LmdbReadTable:
         cursor = self._cursor
         after = cursor.item() if cursor.set_range(key) else None
         before = cursor.item() if (cursor.prev_nodup() if after else cursor.last()) else None
-        # A cursor first looks at its own page. So each search begins at the other row, or at the other end.
-        if after is not None:
-            if before is None:
-                cursor.last()
-            self._check_row(after)
-            if (cursor.item() if cursor.prev_nodup() else None) != before:
-                raise damage(_MISPLACED)
-        if before is not None:
-            _ = cursor.first() if after is None else cursor.next_nodup()
-            self._check_row(before)
-            if (cursor.item() if cursor.next_nodup() else None) != after:
-                raise damage(_MISPLACED)
-        return [row for row in (before, after) if row is not None]
-
-    def _check_row(self, row: Pair) -> None:
-        """Search for a row that a walk has met. Where no checksum ties it to its table, its size must fit."""
-        is_foreign = (self._table is _INDEX and len(row[1]) != ENTRY_BYTES) or (
-            self._table is _LEASE_KEYS and len(row[0]) != _LEASE_BYTES
-        )
-        if is_foreign or not self._cursor.set_key(row[0]):
+        rows = [row for row in (before, after) if row is not None]
+        if any(self._is_foreign(key, value) for key, value in rows):
             raise damage(_MISPLACED)
+        self._check_adjacent(before[0] if before else b"", after[0] if after else b"")
+        return rows
+
+    def _is_foreign(self, key: bytes, value: bytes) -> bool:
+        """Return whether a row cannot be of this table, as far as that shows without a checksum."""
+        if self._table is _LEASE_KEYS:
+            return len(key) != _LEASE_BYTES
+        return not key or (self._table is _INDEX and len(value) != ENTRY_BYTES)
+
+    def _check_adjacent(self, before: bytes, after: bytes) -> None:
+        """Search for both keys; an empty one is the end of the table. The cursor stands on ``before``."""
+        # A cursor first looks at its own page. So each search begins at the other key, or at the other end.
+        cursor = self._cursor
+        if after:
+            if not before:
+                cursor.last()
+            if (
+                not cursor.set_key(after)
+                or (cursor.key() if cursor.prev_nodup() else b"") != before
+            ):
+                raise damage(_MISPLACED)
+        if before:
+            _ = cursor.next_nodup() if after else cursor.first()
+            if (cursor.key() if cursor.set_range(before + b"\0") else b"") != after:
+                raise damage(_MISPLACED)
 
     def find(self, key: bytes) -> bytes | None:
         """See `ReadTable.find`."""
