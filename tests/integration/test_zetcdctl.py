@@ -18,6 +18,7 @@ from typing import IO, Final, Self
 import pytest
 
 from tests.integration.cluster import PATIENCE_SECONDS, Cluster, client_of, wait_until
+from tests.ports import free_ports
 from zetcd.client.requests import delete, put
 from zetcd.ctl.main import run
 from zetcd.ctl.quick_get import quick_get
@@ -373,11 +374,12 @@ def test_member_list(ctl: Control, cluster: Cluster) -> None:
 
 
 def test_move_leader(ctl: Control, cluster: Cluster) -> None:
-    """The transferee leads when the command returns."""
+    """The transferee leads when the command returns, although the first endpoint is down."""
     leader = cluster.leader()
     target = cluster.followers()[0]
     from_id, to_id = leader.config.member_id(), target.config.member_id()
-    output = ctl("move-leader", f"{to_id:x}")
+    endpoints = [f"tcp://127.0.0.1:{free_ports(1)[0]}", ctl.environment["ETCDCTL_ENDPOINTS"]]
+    output = Control(endpoints)("move-leader", f"{to_id:x}")
     assert output == f"Leadership transferred from {from_id:x} to {to_id:x}\n"
     assert cluster.leader() is target
 

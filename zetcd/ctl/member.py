@@ -7,7 +7,6 @@ from typing import Final
 
 import click
 
-from zetcd.client import Client
 from zetcd.ctl.cli import Cli, command
 from zetcd.ctl.exits import CtlError, bad_arguments
 from zetcd.ctl.go_text import parse_uint, quote
@@ -159,20 +158,20 @@ def move_leader(cli: Cli, arguments: tuple[str, ...]) -> None:
     if len(arguments) != 1:
         raise bad_arguments("move-leader command needs 1 argument")
     target_id = _id_of(cli, arguments[0], "bad member ID")
+    failure: ZetcdError | None = None
     for endpoint in cli.endpoints:
         with cli.client_of(endpoint) as client:
-            leader_id = _leader_id(client)
+            try:
+                leader_id = client.status().leader
+            except NotSupportedForLearner:
+                continue  # It has refused the log-in, and does not lead.
+            except ZetcdError as error:
+                failure = failure or error
+                continue
             if leader_id and leader_id == client.member_id:
                 client.move_leader(target_id)
                 cli.show(LeaderMoved(leader_id, target_id))
                 return
+    if failure:
+        raise CtlError(str(failure)) from failure
     raise bad_arguments(f"no leader endpoint given at [{' '.join(cli.endpoints)}]")
-
-
-def _leader_id(client: Client) -> int:
-    try:
-        return client.status().leader
-    except NotSupportedForLearner:
-        return 0  # It has refused the log-in, and does not lead.
-    except ZetcdError as error:
-        raise CtlError(str(error)) from error
