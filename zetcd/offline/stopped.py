@@ -15,6 +15,7 @@ from zetcd.config.loading import holds_log
 from zetcd.errors import CorruptStore, DataDirMismatch
 from zetcd.etcd_snapshot import Export
 from zetcd.offline.check.member_lock import MemberPaths, held_still
+from zetcd.offline.check.store import probe
 from zetcd.offline.owner import as_owner_of
 from zetcd.offline.rebuild import everything_of, no_log
 from zetcd.runtime.files.durable import OSFileSystem
@@ -99,15 +100,21 @@ def defragment(paths: MemberPaths) -> tuple[int, int]:
                 f"the store in {paths.store_dir} is gone, or was not closed before the machine stopped: the next "
                 "start of the member rebuilds it without free pages"
             )
+        if problem := probe(paths.store_dir):
+            raise _damaged(paths, problem)
         try:
             with as_owner_of(paths.store_dir / "data.mdb"):
                 return _make_small(paths.store_dir)
         except lmdb.Error as error:
             if not is_damage(error):
                 raise OSError(str(error)) from error
-            raise CorruptStore(
-                f'{paths.store_dir}: {error}. See "Damaged data" in docs/troubleshooting.md'
-            ) from error
+            raise _damaged(paths, str(error)) from error
+
+
+def _damaged(paths: MemberPaths, problem: str) -> CorruptStore:
+    return CorruptStore(
+        f'{paths.store_dir}: {problem}. See "Damaged data" in docs/troubleshooting.md'
+    )
 
 
 def _make_small(store_dir: Path) -> tuple[int, int]:

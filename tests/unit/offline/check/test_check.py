@@ -77,6 +77,14 @@ def test_a_log_whose_repair_is_not_done_does_not_pass(files: MemberFiles) -> Non
     assert "has not got the rest from a leader" in log.summary
 
 
+def test_a_store_that_was_cut_is_not_defragmented(files: MemberFiles) -> None:
+    os.truncate(files.paths.store_dir / "data.mdb", 4 * mmap.PAGESIZE)
+    before = files.contents()
+    with pytest.raises(CorruptStore, match="the file is damaged"):
+        defragment(files.paths)
+    assert files.contents() == before
+
+
 def test_nothing_is_written(files: MemberFiles) -> None:
     (files.paths.store_dir / "lock.mdb").unlink(missing_ok=True)
     before = files.contents()
