@@ -79,7 +79,7 @@ class LmdbReadTable:
 
     def _check_adjacent(self, before: bytes, after: bytes) -> None:
         """Search for both keys; an empty one is the end of the table. The cursor stands on ``before``."""
-        # A cursor first looks at its own page. So each search begins at the other key, or at the other end.
+        # A cursor tries its own page first. So each search begins at the other key, or at the other end.
         cursor = self._cursor
         if after:
             if not before:

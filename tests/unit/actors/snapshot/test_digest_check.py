@@ -29,6 +29,8 @@ def diverge(cluster: CheckedCluster, *wrong: int) -> None:
     for at in wrong:
         with cluster.members[at].backend.write() as transaction:
             transaction.table(Table.INDEX).delete(index_key(b"k%d" % at))
+        # Else apply remembers the key, and finds the damage itself.
+        cluster.members[at].restart()
     cluster.apply(*(PutRequest(b"k%d" % at) for at in wrong))
 
 
