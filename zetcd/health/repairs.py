@@ -59,7 +59,7 @@ def _repairing(member: MemberHealth, report: MemberReport, roster: Roster) -> Fi
     if not _has_source(report, roster):
         runbook = _SHARED_DAMAGE if has_no_store(roster) else _RUNBOOK
         steps = (
-            Step("Start the members that are down: one of them may have intact files."),
+            Step("If members are down, start them: one may have intact files."),
             Step(f"Keep all data directories. If no member is left, follow {runbook}."),
         )
         text += " It needs another member's data, and no leader has them."
