@@ -552,7 +552,7 @@ class EtcdGateway(Gateway):
         """Whether every call has its answer, and no further one can come."""
         if self._replies.pending_count or self._waiting.count or self._outbox.has_jobs:
             return False
-        return self.transport.is_drained
+        return self.transport.is_drained and self.http.is_drained
 
     def say_goodbye(self) -> None:
         """End every stream; its client resumes at another member."""

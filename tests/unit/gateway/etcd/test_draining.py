@@ -31,10 +31,29 @@ def test_calls_that_cross_the_goaway_are_served_before_the_gateway_ends():
     assert peer.goaway()[0] == 1
     assert not stage.gateway.is_idle, "the request is half received"
     peer.send(data(1, PUT, is_last=True))
+    assert not stage.gateway.is_idle, "the call is received, and has not begun"
     stage.finish()
     assert peer.status(1)[0] == Code.OK
     assert stage.gateway.is_idle
     assert stage.gateway.transport.connect(stage.now) is None
+
+
+def test_a_plain_request_that_has_begun_is_served_before_the_gateway_ends():
+    stage = EtcdStage()
+    http = stage.gateway.http
+    number = http.connect(stage.now)
+    request = (
+        b'POST /v3/kv/put HTTP/1.1\r\nHost: localhost\r\nContent-Length: 14\r\n\r\n{"key":"aw=="}'
+    )
+    http.receive(number, request[:-1], stage.now)
+    stage.gateway.drain(stage.now, 2.0)
+    stage.turn()
+    assert not stage.gateway.is_idle, "the request is half received"
+    http.receive(number, request[-1:], stage.now)
+    assert not stage.gateway.is_idle, "the call is received, and has not begun"
+    stage.finish()
+    assert stage.heard[number].startswith(b"HTTP/1.1 200")
+    assert stage.gateway.is_idle
 
 
 def test_a_call_that_requires_a_leader_waits_for_the_end_of_a_handover():

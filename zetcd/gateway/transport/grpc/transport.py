@@ -188,7 +188,9 @@ class Transport:
 
     @property
     def is_drained(self) -> bool:
-        """After `drain`: whether no call can begin, no request is half received and no answer half sent."""
+        """After `drain`: whether no call can begin, each request was taken, and no answer is half sent."""
+        if self.has_events:
+            return False
         for connection in self._connections.values():
             if not connection.is_last_call_over:
                 return False

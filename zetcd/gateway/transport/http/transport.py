@@ -143,6 +143,14 @@ class HttpTransport:
             if connection.exchange is None:
                 connection.close()
 
+    @property
+    def is_drained(self) -> bool:
+        """After `drain`: whether each request that has begun was taken, and no JSON waits to be translated."""
+        if self.has_events or self.has_jobs:
+            return False
+        exchanges = (connection.exchange for connection in self._connections.values())
+        return all(each.has_ended or each.splitter is not None for each in exchanges if each)
+
     # --- to the application -----------------------------------------------------------------------
 
     def take_events(self) -> list[HttpEvent]:
