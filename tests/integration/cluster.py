@@ -235,6 +235,8 @@ initial-cluster = "{initial_cluster}"
 class Cluster:
     """Several nodes on loopback; a context manager that leaves nothing running."""
 
+    node_type = Node
+
     def __init__(
         self,
         directory: Path,
@@ -246,7 +248,7 @@ class Cluster:
         """Write the configurations; ``extra`` for all nodes, ``extra_of`` for single ones."""
         ports = free_ports(3 * size)
         self.nodes = [
-            Node(f"node{each}", directory / f"node{each}", ports[3 * each : 3 * each + 3])
+            self.node_type(f"node{each}", directory / f"node{each}", ports[3 * each : 3 * each + 3])
             for each in range(size)
         ]
         for node in self.nodes:

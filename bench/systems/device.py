@@ -1,0 +1,240 @@
+"""A file system on a real block device that can be slow, stall, fail, freeze and lose its power.
+
+The file system lies on a loop device, whose requests ``device.c`` serves from an image in memory. So a fault
+reaches everything that a real disk delays: syncs, write-back, the journal, page faults, ``open`` and ``rename``.
+The server removes the device when its owner ends, even by SIGKILL. A device needs root; see `device_missing`.
+"""
+
+from __future__ import annotations
+
+import contextlib
+import enum
+import fcntl
+import hashlib
+import os
+import shutil
+import subprocess
+import tempfile
+from functools import cache
+from pathlib import Path
+from typing import NamedTuple, Self
+
+_SOURCE = Path(__file__).with_name("device.c")
+_MAKE = {
+    "ext4": ("mkfs.ext4", "-qF", "-b4096", "-Elazy_itable_init=0,lazy_journal_init=1"),
+    "xfs": ("mkfs.xfs", "-qf"),
+}
+FILE_SYSTEMS = tuple(_MAKE)
+_FIFREEZE, _FITHAW = 0xC0045877, 0xC0045878
+#: Removes the file system $1 and the FUSE file $2. The loop device disappears with its last user.
+_UNDO = """exec >/dev/null 2>&1
+findmnt --mountpoint "$1" && { fsfreeze --unfreeze "$1"; umount --lazy --no-canonicalize "$1"; }
+umount --lazy --no-canonicalize "$2"; rm -f "$2"
+"""
+
+
+class DeviceFailed(Exception):
+    """A device cannot be made or controlled."""
+
+
+class Usage(NamedTuple):
+    """The reads and writes that a device has completed since it was last mounted."""
+
+    requests: int
+    written_bytes: int
+
+
+class _Mode(enum.IntEnum):
+    WORKING = 0
+    STALLED = 1
+    FAILING = 2
+    POWERLESS = 3
+
+
+class Device:
+    """An empty, healthy file system, mounted at ``path`` until `close`. It is a context manager.
+
+    An owner that touches its own stalled or frozen device cannot even be killed. A device therefore
+    removes itself after ``patience_seconds`` in such a state without a call of any method.
+    """
+
+    def __init__(
+        self,
+        path: Path,
+        file_system: str = "ext4",
+        size_bytes: int = 2 << 30,
+        patience_seconds: float = 180,
+    ) -> None:
+        """Make and mount the file system. Only the blocks that are written take memory."""
+        self.path = path.resolve()
+        self.file_system = file_system
+        self._patience_seconds = patience_seconds
+        self._server: subprocess.Popen[bytes] | None = None
+        self.path.mkdir(parents=True, exist_ok=True)
+        if os.path.ismount(self.path):
+            raise DeviceFailed(f"{path} is already a mount point")
+        self._image = os.fdopen(os.memfd_create("device"), "r+b")
+        try:
+            self._image.truncate(size_bytes)
+            image = self._image.fileno()
+            _run(*_MAKE[file_system], f"/proc/self/fd/{image}", pass_fds=(image,))
+            self._mount()
+        except BaseException:
+            self.close()
+            raise
+
+    def __enter__(self) -> Self:
+        return self
+
+    def __exit__(self, *_: object) -> None:
+        self.close()
+
+    @property
+    def is_blocked(self) -> bool:
+        """Whether a process that touches the file system may wait until the fault ends."""
+        return self._mode is _Mode.STALLED or self._is_frozen
+
+    def slow(
+        self, seconds: float = 0, requests_per_second: float = 0, bytes_per_second: float = 0
+    ) -> None:
+        """Let each read and write take ``seconds``, and limit their rates; 0 means no limit."""
+        self._speed = (seconds, requests_per_second, bytes_per_second)
+        self._send(_Mode.WORKING)
+
+    def stall(self) -> None:
+        """Answer no request until `heal`, `fail` or `cut_power`."""
+        self._send(_Mode.STALLED)
+
+    def fail(self) -> None:
+        """Answer waiting and new requests with EIO. The file system may need `remount` afterwards."""
+        self._send(_Mode.FAILING)
+
+    def freeze(self) -> None:
+        """Freeze the file system until `heal`, as ``fsfreeze`` does for a snapshot of a volume."""
+        self._is_frozen = True
+        self._send(self._mode)
+        self._control(_FIFREEZE)
+
+    def heal(self) -> None:
+        """End every fault but a power loss. Waiting requests succeed at once."""
+        self.slow()
+        self._thaw()
+
+    def cut_power(self) -> None:
+        """Lose every write that was not flushed, and fail all requests until `remount`."""
+        self._send(_Mode.POWERLESS)
+        self._thaw()
+
+    def remount(self) -> None:
+        """Mount the device again, healthy and with an empty page cache. Its users must have ended."""
+        self._unmount()
+        self._mount()
+
+    def usage(self) -> Usage:
+        """Return what the device has done so far."""
+        return self._send(self._mode)
+
+    def close(self) -> None:
+        """End every fault, and remove the device with all its files."""
+        self._unmount()
+        self._image.close()
+
+    def _mount(self) -> None:
+        # Each mount has a loop device of its own, because another mount namespace may still hold the last one.
+        self._speed, self._is_frozen = (0.0, 0.0, 0.0), False
+        program, image = _program(), self._image.fileno()
+        handle, file = tempfile.mkstemp(prefix="zetcd-device-")
+        os.close(handle)
+        self._undo = ("sh", "-c", _UNDO, "undo", str(self.path), file)
+        self._server = subprocess.Popen(
+            [program, str(image), file, *self._undo],
+            stdin=subprocess.PIPE,
+            stdout=subprocess.PIPE,
+            bufsize=0,
+            pass_fds=(image,),
+            start_new_session=True,
+        )
+        self._send(_Mode.WORKING)
+        # A disk does not wait for the processor.
+        with contextlib.suppress(PermissionError):
+            os.sched_setscheduler(self._server.pid, os.SCHED_FIFO, os.sched_param(1))
+        options = "loop,nouuid" if self.file_system == "xfs" else "loop"
+        _run("mount", "-t", self.file_system, "-o", options, file, str(self.path))
+        self._number = self.path.stat().st_dev
+        loop = _run("findmnt", "-no", "SOURCE", "--mountpoint", str(self.path))
+        _run("losetup", "--direct-io=on", loop)
+
+    def _unmount(self) -> None:
+        server, self._server = self._server, None
+        if server is not None:
+            # A forked child of this process may keep the pipe open.
+            server.communicate(b"end\n")
+            if server.returncode:
+                _run(*self._undo)
+        self._mode, self._is_frozen = _Mode.WORKING, False
+
+    def _send(self, mode: _Mode) -> Usage:
+        self._mode = mode
+        words = (mode.value, *self._speed, self._patience_seconds if self.is_blocked else 0)
+        if self._server is not None:
+            with contextlib.suppress(BrokenPipeError):
+                self._server.stdin.write(" ".join(map(str, words)).encode() + b"\n")
+            if answer := self._server.stdout.readline():
+                return Usage(*map(int, answer.split()))
+        raise DeviceFailed(f"the server of the device at {self.path} has ended")
+
+    def _thaw(self) -> None:
+        if self._is_frozen:
+            self._control(_FITHAW)
+            self._is_frozen = False
+            self._send(self._mode)
+
+    def _control(self, request: int) -> None:
+        directory = os.open(self.path, os.O_RDONLY | os.O_DIRECTORY)
+        try:
+            # Without the mount, the request would reach the machine's own file system.
+            if os.fstat(directory).st_dev != self._number:
+                raise DeviceFailed(f"the device is no longer mounted at {self.path}")
+            fcntl.ioctl(directory, request, 0)
+        finally:
+            os.close(directory)
+
+
+@cache
+def device_missing() -> str:
+    """Return why this machine cannot make a `Device`, or "" if it can."""
+    if os.geteuid() != 0:
+        return "a real slow device needs root"
+    needs = "a real slow device needs FUSE, loop devices, gcc, libfuse3-dev, pkg-config, e2fsprogs and xfsprogs"
+    if not shutil.which("mkfs.xfs"):
+        return needs
+    try:
+        with tempfile.TemporaryDirectory() as folder, Device(Path(folder), size_bytes=16 << 20):
+            return ""
+    except DeviceFailed as error:
+        return f"{needs}: {error}"
+
+
+@cache
+def _program() -> Path:
+    digest = hashlib.sha256(_SOURCE.read_bytes()).hexdigest()[:12]
+    program = _SOURCE.parents[2] / f"build/device-{digest}"
+    if not program.exists():
+        program.parent.mkdir(exist_ok=True)
+        made = program.with_suffix(f".{os.getpid()}")
+        flags = _run("pkg-config", "--cflags", "--libs", "fuse3").split()
+        _run("cc", "-O2", str(_SOURCE), "-o", str(made), *flags, "-lm")
+        made.replace(program)
+    return program
+
+
+def _run(*command: str, pass_fds: tuple[int, ...] = ()) -> str:
+    try:
+        done = subprocess.run(
+            command, check=True, capture_output=True, text=True, pass_fds=pass_fds
+        )
+    except OSError as error:
+        raise DeviceFailed(f"cannot run {command[0]}: {error}") from error
+    except subprocess.CalledProcessError as error:
+        raise DeviceFailed(f"{command[0]} failed: {error.stderr.strip()}") from error
+    return done.stdout.strip()

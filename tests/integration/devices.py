@@ -1,0 +1,112 @@
+"""Clusters whose members each keep their data, log output and certificates on a real block device."""
+
+from __future__ import annotations
+
+import contextlib
+from collections.abc import Iterator
+from pathlib import Path
+
+import psutil
+import pytest
+
+from bench.systems.device import Device, device_missing
+from tests.certificates import Authority
+from tests.integration.cluster import Cluster, Node
+
+
+def require_devices() -> None:
+    """Skip the test if this machine cannot make devices."""
+    if reason := device_missing():
+        pytest.skip(reason)
+
+
+class DeviceNode(Node):
+    """A member with a `device`. Its configuration lies elsewhere, because tests read it during a stall."""
+
+    device: Device
+
+    @property
+    def data_dir(self) -> Path:
+        return self.directory / "disk/data"
+
+    def log(self) -> str:
+        assert not self.device.is_blocked, "heal the device before reading the log on it"
+        return super().log()
+
+    def log_tail(self) -> str:
+        try:
+            return "(the device is blocked)" if self.device.is_blocked else super().log_tail()
+        except OSError as error:
+            return f"({error})"
+
+    @contextlib.contextmanager
+    def mounted(self, file_system: str) -> Iterator[None]:
+        """Provide the device, and keep a copy of the log when it is removed."""
+        kept = self.log_path
+        with Device(self.directory / "disk", file_system) as self.device:
+            self.log_path = self.device.path / "log"
+            try:
+                yield
+            finally:
+                with contextlib.suppress(OSError):
+                    kept.write_bytes(self.log_path.read_bytes())
+                self.log_path = kept
+
+    def secure_peers(self, authority: Authority) -> None:
+        """Put certificates for the peer port on the device, and name them in the configuration."""
+        issued = authority.issue(self.name, addresses=("127.0.0.1",))
+        files = {"cert": issued.certificate, "key": issued.key, "trusted-ca": authority.file}
+        with self.config_path.open("a") as config:
+            config.write("[peer-transport-security]\nclient-cert-auth = true\n")
+            for name, source in files.items():
+                target = self.device.path / f"{name}.pem"
+                target.write_bytes(source.read_bytes())
+                config.write(f'{name}-file = "{target}"\n')
+        # A power loss must not take the certificates.
+        self.device.remount()
+
+
+class DeviceCluster(Cluster):
+    """A `Cluster` of `DeviceNode`; with ``peer_scheme="https"``, its members have certificates."""
+
+    node_type = DeviceNode
+    nodes: list[DeviceNode]
+
+    def __init__(self, directory: Path, *arguments, file_system: str = "ext4", **options) -> None:
+        """Mount the devices, so that a test can put files on them before it starts the cluster."""
+        require_devices()
+        super().__init__(directory, *arguments, **options)
+        authority = Authority(directory / "authority")
+        with contextlib.ExitStack() as stack:
+            for node in self.nodes:
+                stack.enter_context(node.mounted(file_system))
+                if node.peer_scheme == "https":
+                    node.secure_peers(authority)
+            self._devices = stack.pop_all()
+
+    def _end(self) -> None:
+        with self._devices, contextlib.ExitStack() as stack:
+            stack.callback(super()._end)
+            for node in self.nodes:
+                stack.callback(node.device.heal)
+
+
+def lose_power(*machines: tuple[Node, Device]) -> None:
+    """End the members at one moment, and leave only what their devices had flushed. They can then start again."""
+    processes = [each for node, _ in machines if node.is_running for each in node.processes()]
+    for _, device in machines:
+        device.stall()
+    for process in processes:
+        with contextlib.suppress(psutil.NoSuchProcess):
+            process.kill()
+    for _, device in machines:
+        device.cut_power()
+    for node, device in machines:
+        if node.is_running:
+            node.wait_exit(processes)
+        device.remount()
+
+
+def waiting_in_kernel(pid: int) -> bool:
+    """Say whether the main thread of a process is in an uninterruptible wait, as for a disk."""
+    return psutil.Process(pid).status() == psutil.STATUS_DISK_SLEEP
