@@ -69,6 +69,9 @@ class CustomBuildHook(BuildHookInterface[Any]):
         build_data["artifacts"].append(f"/{PROTO_FOLDER}/*_pb2.py*")
         if version == "editable":
             return
+        # Messages refer to these pages, and `zetcd manual` shows them.
+        for page in root.glob("docs/*.md"):
+            build_data["force_include"][str(page)] = f"zetcd/docs/{page.name}"
         reason = obstacle() or self._compile(root, build_data)
         if not reason:
             _say("the busiest modules are compiled")

@@ -6,6 +6,7 @@
 says() { local output; output=$(cat); grep -- "$1" <<<"$output" || { echo "no '$1' in: $output"; return 1; }; }
 
 zetcd version
+zetcd manual troubleshooting 'A full store' | says NOSPACE
 zetcd etcd --version
 zetcdutl version
 zetcdctl version

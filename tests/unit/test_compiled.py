@@ -90,6 +90,7 @@ def checkout(tmp_path: Path) -> Path:
     """A copy of what a wheel is made of."""
     folder = tmp_path / "checkout"
     shutil.copytree(ROOT / "zetcd", folder / "zetcd", ignore=shutil.ignore_patterns("__pycache__"))
+    shutil.copytree(ROOT / "docs", folder / "docs")
     for name in ("pyproject.toml", "hatch_build.py", "README.md", "LICENSE"):
         shutil.copy(ROOT / name, folder)
     return folder
@@ -116,6 +117,7 @@ def test_without_a_compiler_the_wheel_has_the_sources_and_says_why(checkout: Pat
     (wheel,) = checkout.glob("dist/*-py3-none-any.whl")
     with zipfile.ZipFile(wheel) as archive:
         assert "zetcd/gateway/etcd/proto/rpc_pb2.py" in archive.namelist()
+        assert "zetcd/docs/troubleshooting.md" in archive.namelist()
 
 
 def test_a_wheel_that_must_be_compiled_is_not_built_without_a_compiler(checkout: Path) -> None:

@@ -333,7 +333,7 @@ class RaftActor(Actor):
         if core.has_no_source:
             raise NothingToRestore(
                 f"the log needs a checkpoint in {self._config.snapshot_dir()}, none is whole, and no other "
-                'member could send one. Restore a backup; see "Damaged data" in docs/troubleshooting.md'
+                'member could send one. Restore a backup; see "Damaged data" in `zetcd manual troubleshooting`'
             )
 
     def _receive_from_peers(self, now: float) -> None:

@@ -27,6 +27,7 @@ _LAZY_COMMANDS: Final = {
     "backup": ("zetcd.commands.backup.commands", "backup_group"),
     "check": ("zetcd.commands.check", "check_command"),
     "etcd": ("zetcd.commands.etcd.command", "etcd_command"),
+    "manual": ("zetcd.commands.manual", "manual_command"),
     "operator": ("zetcd.commands.operator", "operator_command"),
     "standby": ("zetcd.commands.standby.commands", "standby_group"),
     "status": ("zetcd.commands.status", "status_command"),

@@ -92,7 +92,9 @@ def most_informed(verdicts: Sequence[Verdict]) -> Verdict:
             f"History {one}": [each for each in verdicts if each.history == one]
             for one in histories
         }
-        step = Step('Keep the data of all of them. See "Two histories" in docs/troubleshooting.md.')
+        step = Step(
+            'Keep the data of all of them. See "Two histories" in `zetcd manual troubleshooting`.'
+        )
         foreign = [each for each in best.findings if each.code == "foreign-history"]
         reason = f"More than one history answered. The table is that of history {best.history}."
         both = unknown(reason, (_split("histories", sides, step), *foreign))

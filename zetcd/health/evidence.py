@@ -74,18 +74,18 @@ def _steps(code: str, name: str, *, is_slow: bool) -> tuple[Step, ...]:
             ),
         )
     if code == Cause.QUOTA:
-        return (Step('See "A full store" in docs/troubleshooting.md.'),)
+        return (Step('See "A full store" in `zetcd manual troubleshooting`.'),)
     if code == Cause.LISTENER:
         return (
             Step(
                 f"On the machine of {name}, see its processes and their connections:",
                 "zetcd status",
             ),
-            Step('Then see "Writes fail at one member" in docs/troubleshooting.md.'),
+            Step('Then see "Writes fail at one member" in `zetcd manual troubleshooting`.'),
         )
     if code == Cause.HELD:
         return (
-            Step('If one cluster is lost, see "After a disaster" in docs/standby.md.'),
+            Step('If one cluster is lost, see "After a disaster" in `zetcd manual standby`.'),
             Step("The standby's replicators end the hold once they run and reach both clusters."),
         )
     if is_slow:
@@ -113,7 +113,7 @@ def backup_findings(roster: Roster) -> Iterator[Finding]:
             yield _backup(member, archive, current)
     if failed := [member for member, archive in archives.items() if archive.has_failed_proof]:
         text = f"The archive of {listed(failed)} has failed its last proof, so a restore may fail."
-        step = Step('Save a snapshot. Then see "Prove it" in docs/backups.md.')
+        step = Step('Save a snapshot. Then see "Prove it" in `zetcd manual backups`.')
         ids = tuple(each.id for each in failed)
         yield Finding("backup-proof-failed", Severity.WARNING, text, (step,), ids)
 

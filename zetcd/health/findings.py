@@ -30,8 +30,8 @@ _CERTIFICATE_WARNING_SECONDS: Final = 7 * 86_400
 _START: Final = START
 _READ_LOG: Final = READ_LOG
 _EXPORT: Final = "zetcdutl export --data-dir DIRECTORY kept.db"
-_OLD_DISK: Final = '"An old disk" in docs/troubleshooting.md'
-_LOST_QUORUM: Final = '"Lost quorum" in docs/troubleshooting.md'
+_OLD_DISK: Final = '"An old disk" in `zetcd manual troubleshooting`'
+_LOST_QUORUM: Final = '"Lost quorum" in `zetcd manual troubleshooting`'
 
 
 def findings_of(roster: Roster, now: float) -> tuple[Finding, ...]:
@@ -76,7 +76,7 @@ def _histories(roster: Roster) -> Iterator[Finding]:
     steps = (
         Step("Decide which history is the right one; the logs say how each began:", _READ_LOG),
         Step("Stop the members of the other one, and keep their data directories."),
-        Step('Then see "Two histories" in docs/troubleshooting.md.'),
+        Step('Then see "Two histories" in `zetcd manual troubleshooting`.'),
     )
     for history, ids in by_history.items():
         who = " and ".join(names.get(each, each) for each in ids)
@@ -161,7 +161,9 @@ def _alarms(roster: Roster) -> Iterator[Finding]:
     if corrupt:
         named = [each for each in roster.members if each.id in corrupt]
         text = f"The alarm CORRUPT is on{f' for {listed(named)}' if named else ''}."
-        step = Step('Follow "Members that differ" in docs/troubleshooting.md before you disarm it.')
+        step = Step(
+            'Follow "Members that differ" in `zetcd manual troubleshooting` before you disarm it.'
+        )
         yield Finding("alarm-corrupt", Severity.CRITICAL, text, (step,), _ids(named))
 
 
@@ -283,7 +285,7 @@ def _disks(roster: Roster) -> Iterator[Finding]:
     if not slow or not roster.has_quorum:
         return
     times = ", ".join(f"{label(each)} {milliseconds} ms" for each, milliseconds in slow.items())
-    steps = (Step('See "A slow disk" in docs/troubleshooting.md.'),)
+    steps = (Step('See "A slow disk" in `zetcd manual troubleshooting`.'),)
     if roster.voting_count - len(slow) < roster.quorum:
         text = f"Every write waits for a slow disk. An fdatasync takes: {times}."
         yield Finding("writes-slow", Severity.WARNING, text, steps, _ids(list(slow)))
@@ -323,7 +325,7 @@ def _certificates(roster: Roster, now: float) -> Iterator[Finding]:
             f"A certificate of {label(member)} ({printable(use)}) {verb} at {timestamp(expires)}."
         )
         severity = Severity.WARNING if left < _CERTIFICATE_WARNING_SECONDS else Severity.NOTE
-        step = Step("Renew it as docs/security.md describes.")
+        step = Step("Renew it as `zetcd manual security` describes.")
         yield Finding(f"certificate-{code}", severity, text, (step,), (member.id,))
 
 

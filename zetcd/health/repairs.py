@@ -13,8 +13,8 @@ from zetcd.messages.health import MemberReport
 from zetcd.messages.request_text import printable
 
 REPAIRING: Final = "member-repairing"
-_RUNBOOK: Final = '"Damaged data" in docs/troubleshooting.md'
-_SHARED_DAMAGE: Final = '"Damage in every member" in docs/troubleshooting.md'
+_RUNBOOK: Final = '"Damaged data" in `zetcd manual troubleshooting`'
+_SHARED_DAMAGE: Final = '"Damage in every member" in `zetcd manual troubleshooting`'
 #: Leaders of these versions send no snapshot to a member that has its log.
 _WITHOUT_REFILL: Final = ("0.1.0", "0.2.0", "0.3.0")
 
@@ -66,7 +66,9 @@ def _repairing(member: MemberHealth, report: MemberReport, roster: Roster) -> Fi
         return Finding(REPAIRING, Severity.CRITICAL, text, steps, (member.id,))
     if repair.wants_snapshot and roster.leader and roster.leader.version in _WITHOUT_REFILL:
         text += f" It needs a snapshot, and a leader of {roster.leader.version} sends none."
-        step = Step('Keep it running. See "Damage during an upgrade" in docs/troubleshooting.md.')
+        step = Step(
+            'Keep it running. See "Damage during an upgrade" in `zetcd manual troubleshooting`.'
+        )
         return Finding(REPAIRING, Severity.WARNING, text, (step,), (member.id,))
     if repair.wants_snapshot:
         text += " It gets a snapshot from the leader."

@@ -104,7 +104,7 @@ def base_of(paths: MemberPaths, log: LogContent) -> tuple[Checkpoints, Base]:
         f"the log has entries {log.index.first_index} to {log.index.last_index}, and what was before them is "
         f"missing: a checkpoint at {needed} or above in {paths.checkpoint_dir} ({found}). If a copy of that "
         f"directory exists, put its files back; else {_OTHER_WAYS}. If a repair has moved checkpoints to "
-        'damaged/, see "Damaged data" in docs/troubleshooting.md'
+        'damaged/, see "Damaged data" in `zetcd manual troubleshooting`'
     )
 
 

@@ -113,7 +113,7 @@ def defragment(paths: MemberPaths) -> tuple[int, int]:
 
 def _damaged(paths: MemberPaths, problem: str) -> CorruptStore:
     return CorruptStore(
-        f'{paths.store_dir}: {problem}. See "Damaged data" in docs/troubleshooting.md'
+        f'{paths.store_dir}: {problem}. See "Damaged data" in `zetcd manual troubleshooting`'
     )
 
 

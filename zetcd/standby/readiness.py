@@ -131,7 +131,7 @@ class Entrances:
         if not pass_to or not passes_through(status.record):
             yield (
                 "This member passes no clients to etcd. Move etcd to another port and set [standby] pass-to: "
-                'see "Put zetcd in front of etcd" in docs/migrate.md.'
+                'see "Put zetcd in front of etcd" in `zetcd manual migrate`.'
             )
         else:
             member_uid = Path(self._config.data_dir).stat().st_uid

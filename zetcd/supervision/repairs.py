@@ -38,7 +38,7 @@ from zetcd.supervision.repair_policy import Found, Ledger, RepairPolicy, Seen
 from zetcd.telemetry import log as telemetry
 
 _FILES: Final = OSFileSystem()
-_WAY_OUT: Final = 'See "Damaged data" in docs/troubleshooting.md'
+_WAY_OUT: Final = 'See "Damaged data" in `zetcd manual troubleshooting`'
 #: An empty file beside the log of a member that is not the only voter. Without log and store nothing else tells.
 _OTHERS_NAME: Final = "other-voters"
 _STORE_FILES: Final = (TABLES_NAME, "lock.mdb")

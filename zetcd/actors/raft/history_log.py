@@ -130,7 +130,7 @@ class HistoryLog:
                 differs_at=found.index,
                 leader=f"{found.leader:016x}",
                 mend="stop this member and keep its data directory: it may hold the only copy of "
-                "acknowledged writes (zetcdutl export). Then see 'An old disk' in docs/troubleshooting.md",
+                "acknowledged writes (zetcdutl export). Then see 'An old disk' in `zetcd manual troubleshooting`",
             )
         for each in core.foreign():
             self._log.warning(

@@ -134,7 +134,10 @@ def disarm(cluster: Cluster) -> Step | None:
     has_room = all(0 < (e.store_bytes or 0) < 0.8 * (e.quota_bytes or 0) for e in sizes)
     for alarm in cluster.world.alarms:
         if alarm.alarm is AlarmType.CORRUPT and not alarm.member_id:
-            text = 'the members differ, and no majority agrees: see "Members that differ" in docs/troubleshooting.md'
+            text = (
+                "the members differ, and no majority agrees: "
+                'see "Members that differ" in `zetcd manual troubleshooting`'
+            )
             return notice(State.STUCK, text)
         if has_room if alarm.alarm is AlarmType.NOSPACE else alarm.member_id not in ids:
             text = f"disarm the alarm {alarm.alarm.name}"

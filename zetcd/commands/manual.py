@@ -1,0 +1,56 @@
+"""``zetcd manual``: prints the pages of the manual, which are installed with the package."""
+
+from __future__ import annotations
+
+import re
+from pathlib import Path
+from typing import Final
+
+import click
+
+_PACKAGE: Final = Path(__file__).parents[1]
+#: A wheel has the pages inside the package, and a checkout has them beside it.
+_DIRECTORIES: Final = (_PACKAGE / "docs", _PACKAGE.parent / "docs")
+#: Code blocks are matched too, so that a shell comment is not taken for a heading.
+_BLOCK_OR_HEADING: Final = re.compile(r"^```.*?^```|^(#+) ([^\n]+)", re.MULTILINE | re.DOTALL)
+
+
+def pages() -> dict[str, str]:
+    """Return the text of each page by its name."""
+    directory = next(filter(Path.is_dir, _DIRECTORIES), _DIRECTORIES[0])
+    files = sorted(directory.glob("[a-z]*.md"))
+    return {each.stem: each.read_text(encoding="utf-8") for each in files}
+
+
+def sections(page: str) -> dict[str, str]:
+    """Return the text of each section, including its subsections, by its heading."""
+    headings = [each for each in _BLOCK_OR_HEADING.finditer(page) if each[1]]
+    found: dict[str, str] = {}
+    for position, heading in enumerate(headings, 1):
+        ends = (each.start() for each in headings[position:] if len(each[1]) <= len(heading[1]))
+        found.setdefault(heading[2], page[heading.start() : next(ends, len(page))])
+    return found
+
+
+@click.command("manual")
+@click.argument("page", required=False)
+@click.argument("section", required=False)
+def manual_command(page: str | None, section: str | None) -> None:
+    """Show a PAGE of the manual, or one SECTION of it. Without arguments, list the pages."""
+    known = pages()
+    if page is None:
+        for name, text in known.items():
+            click.echo(f"{name:<20}{next(iter(sections(text)), '')}")
+        return
+    # Links between pages name the file.
+    text = _chosen(known, Path(page).stem, "page")
+    if section is not None:
+        text = _chosen(sections(text), section, "section")
+    click.echo_via_pager(text.rstrip())
+
+
+def _chosen(texts: dict[str, str], wanted: str, kind: str) -> str:
+    for name, text in texts.items():
+        if name.casefold() == wanted.casefold():
+            return text
+    raise click.UsageError("\n  ".join([f"there is no {kind} {wanted!r}. Choose one of:", *texts]))
