@@ -30,4 +30,4 @@ What all of them use
 `docs/architecture.md` says how they work together.
 """
 
-__version__ = "0.4.0"
+__version__ = "0.5.0"

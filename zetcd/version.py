@@ -30,8 +30,10 @@ LOG_VERSION_DIGEST: Final = 4
 LOG_VERSION_STANDBY: Final = 4
 #: What this release can execute.
 LOG_VERSION: Final = 4
-#: That of the previous release, to which a cluster can be prepared to go back.
+#: The log version to which a downgrade takes a cluster.
 LOG_VERSION_PREVIOUS: Final = 3
+#: The earlier releases that have `LOG_VERSION` too. A roll-back to one of them needs no preparation.
+SAME_FORMATS: Final = ("0.4",)
 #: By log version.
 _FIRST_RELEASES: Final = ("0.1.0", "0.2.0", "0.2.0", "0.3.0", "0.4.0")
 _RELEASE: Final = re.compile(r"\d[\w.+-]{0,31}", re.ASCII)

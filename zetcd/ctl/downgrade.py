@@ -51,7 +51,7 @@ def validate(cli: Cli, arguments: tuple[str, ...]) -> None:
 def enable(cli: Cli, arguments: tuple[str, ...], wait: float) -> None:
     """Make the members drop all that the previous release cannot read. Running it again continues to wait."""
     if not _ask(cli, DowngradeAction.ENABLE, arguments).is_enabled:
-        emit(b"Nothing to prepare: not all members have been upgraded\n")
+        emit(b"Nothing to prepare: the cluster writes only formats that the target version reads\n")
     elif wait:
         emit(_wait_until_ready(cli, wait).encode() + b"\n")
     else:

@@ -5,7 +5,7 @@
                                                         └── cancel, or all are upgraded again ─────┘
 
 Each step is a log entry that earlier releases cannot execute. So a downgrade is ready only when every member has
-dropped that entry, and all that came before it (`zetcd.actors.downgrade`).
+dropped that entry, and all that came before it (`zetcd.actors.downgrade`). Releases with the same formats count as one here.
 """
 
 from __future__ import annotations
@@ -28,7 +28,7 @@ from zetcd.messages.cluster import (
 )
 from zetcd.messages.node import MemberTable
 from zetcd.scalars import Index, Term
-from zetcd.version import LOG_VERSION, LOG_VERSION_PREVIOUS, first_release_with
+from zetcd.version import LOG_VERSION, LOG_VERSION_PREVIOUS, SAME_FORMATS, first_release_with
 
 #: What etcd takes for a version: with or without a patch.
 _VERSION: Final = re.compile(r"(\d+\.\d+)(\.\d+)?", re.ASCII)
@@ -61,10 +61,10 @@ def proposal_for(request: DowngradeRequest, table: MemberTable) -> ClusterVersio
     """Return what a client's request puts into the log; None = nothing has to change.
 
     Raises:
-        ZetcdError: the version is not that of the previous release, or the request cannot be met now.
+        ZetcdError: the version is no target of a roll-back, or the request cannot be met now.
     """
-    if request.action is not DowngradeAction.CANCEL:
-        _check_target(request.version)
+    if request.action is not DowngradeAction.CANCEL and not _needs_preparation(request.version):
+        return None
     if request.action is DowngradeAction.VALIDATE:
         return None
     if not table.versions:
@@ -81,11 +81,19 @@ def proposal_for(request: DowngradeRequest, table: MemberTable) -> ClusterVersio
     return None if earlier or not current.log_version else ClusterVersionRequest(LOG_VERSION)
 
 
-def _check_target(version: str) -> None:
+def _needs_preparation(version: str) -> bool:
+    """Return whether the release ``version`` has older formats than this one.
+
+    Raises:
+        ZetcdError: a cluster cannot go back to that version.
+    """
+    targets = (_PREVIOUS, *SAME_FORMATS)
+    allowed = " or ".join(targets)
     found = _VERSION.fullmatch(version)
     if found is None:
-        raise WrongDowngradeVersionFormat(f"version is {version[:32]!r}, must be {_PREVIOUS}")
-    if found[1] != _PREVIOUS:
+        raise WrongDowngradeVersionFormat(f"version is {version[:32]!r}, must be {allowed}")
+    if found[1] not in targets:
         raise InvalidDowngradeTargetVersion(
-            f"version is {version[:32]}, must be {_PREVIOUS}; the way to an older release is a snapshot"
+            f"version is {version[:32]}, must be {allowed}; the way to an older release is a snapshot"
         )
+    return found[1] == _PREVIOUS

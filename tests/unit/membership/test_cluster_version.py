@@ -64,6 +64,7 @@ def test_a_late_upgrade_does_not_cancel_a_downgrade_but_must_be_dropped() -> Non
         (CANCEL, table(LOWERED, 4, 4, 4), ClusterVersionRequest(4)),
         (CANCEL, table(NONE, 4, 4, 3), None),
         (DowngradeRequest(DowngradeAction.VALIDATE, "0.3.1"), table(RAISED, 4, 4, 4), None),
+        (DowngradeRequest(DowngradeAction.ENABLE, "0.4"), table(RAISED, 4, 4, 4), None),
     ],
 )
 def test_what_a_request_proposes(request_, given, proposal) -> None:
@@ -85,6 +86,6 @@ def test_cancel_names_the_member_that_has_gone_back() -> None:
         ("3.5", InvalidDowngradeTargetVersion),
     ],
 )
-def test_only_the_previous_release_is_a_target(version, error) -> None:
-    with pytest.raises(error, match=r"must be 0\.3"):
+def test_other_versions_are_no_target(version, error) -> None:
+    with pytest.raises(error, match=r"must be 0\.3 or 0\.4"):
         proposal_for(DowngradeRequest(DowngradeAction.ENABLE, version), table(RAISED, 4, 4, 4))
