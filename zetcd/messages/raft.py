@@ -342,6 +342,9 @@ class HeartbeatResp(Message, frozen=True, tag=138):
     priority: int = 0
     #: The sender has its log, but no store: it needs a snapshot at this index or a later one; 0 = it does not.
     wanted_snapshot: Index = 0
+    #: The sender's disk is more than a heartbeat behind, and the sender limits its backlog by bytes. So the appends up
+    #: to ``agreed_index`` no longer count as messages in the leader's window. Releases before 0.5.0 never set it.
+    has_backlog: bool = False
 
 
 class InstallSnapshot(Message, frozen=True, tag=139):

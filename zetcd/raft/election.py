@@ -286,6 +286,7 @@ def _lead(r: Raft) -> None:
     r.open_changes = [entry.index for entry in membership.uncommitted_changes(r)]
     # By then every peer has said whether it is fit.
     r.fitness.next_try = r.fitness.now + r.options.election_ticks
+    r.fitness.probe_index = 0
     proposal.append_entries(r, ((EntryType.NORMAL, b""),))
     r.term_start = TermStart(r.term, r.log.last_index, r.options.history_id)
     r.old_logs.record_index = r.log.last_index
@@ -373,21 +374,53 @@ def hand_over_if_due(r: Raft) -> None:
     Not within the first election timeout in office, and not again within two: while a transfer is
     under way proposals are refused.
     """
-    if r.transferee or r.fitness.now < r.fitness.next_try:
+    target = _due_successor(r)
+    if not target:
+        if r.log.committed >= r.fitness.probe_index:
+            # The result of this probe would be out of date at the next attempt.
+            r.fitness.probe_index = 0
         return
-    target = _best_successor(r)
-    if not target or not r.progress[target].is_fit:
+    if not _has_majority_synced(r):
         return
-    progress = r.progress[target]
-    if not fitness.is_fit(r):
-        r.say("is not fit to lead")
-    elif priority.outranks(r, progress):
-        r.say(f"has priority {r.options.priority}, and {target:x} has {progress.priority}")
+    if fitness.may_keep_leading(r):
+        r.say(
+            f"has priority {r.options.priority}, and {target:x} has {r.progress[target].priority}"
+        )
         priority.note_transfer(r, target)
     else:
-        return
+        r.say("is not fit to lead")
     r.fitness.next_try = r.fitness.now + 2 * r.options.election_ticks
     _start_transfer(r, target)
+
+
+def _due_successor(r: Raft) -> NodeID:
+    """Return the voter that should lead instead of this leader; 0 if there is none."""
+    if r.transferee or r.fitness.now < r.fitness.next_try:
+        return 0
+    target = _best_successor(r)
+    if not target or not r.progress[target].is_fit:
+        return 0
+    is_due = not fitness.may_keep_leading(r) or priority.outranks(r, r.progress[target])
+    return target if is_due else 0
+
+
+def _has_majority_synced(r: Raft) -> bool:
+    """Find out, by committing an empty entry, whether enough disks could sync a vote.
+
+    A member cannot report that its disk has stalled before it has something to write.
+    """
+    own = r.fitness
+    if not own.probe_index:
+        proposal.append_entries(r, ((EntryType.NORMAL, b""),))
+        own.probe_index, own.probed_at = r.log.last_index, own.now
+    if r.log.committed < own.probe_index:
+        return False
+    own.probe_index = 0
+    if own.now - own.probed_at > r.options.unstable_ticks_max:
+        # A stall of the majority has just ended. This leader's disk may be about to answer too.
+        own.next_try = own.now + 2 * r.options.election_ticks
+        return False
+    return True
 
 
 def handle_timeout_now(r: Raft, m: TimeoutNow) -> None:

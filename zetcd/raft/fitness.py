@@ -4,7 +4,7 @@ Consensus needs only a quorum of disks: a leader whose own disk, or own state ma
 still commits through the others. But its clients get no answers, its memory fills with what the disk
 has not taken, and it cannot say for how long. So a member that is not fit to lead
 
-* hands over, if it leads and another voter says that it is fit (`election.hand_over_if_due`),
+* hands over, if it leads, another voter says that it is fit, and a majority's disks sync (`election.hand_over_if_due`),
 * leaves an election to the others for its first timeouts, if it follows, and
 * says so in every answer to a heartbeat, so that nobody hands over to it.
 
@@ -30,7 +30,7 @@ from typing import TYPE_CHECKING, Final
 
 if TYPE_CHECKING:
     from zetcd.raft.raft import Raft
-    from zetcd.scalars import Ticks
+    from zetcd.scalars import Index, Ticks
 
 #: A disk that stalled counts as fit again after this many times `unstable_ticks_max` without that: one
 #: that stalls now and then would hand leadership to and fro.
@@ -53,6 +53,8 @@ class Fitness:
         "lagging_ticks",
         "next_try",
         "now",
+        "probe_index",
+        "probed_at",
         "unfit_until",
         "was_write_slow",
         "writes",
@@ -76,6 +78,9 @@ class Fitness:
         self.lagging_ticks: Ticks = 0
         #: Leader: hands over no earlier than this.
         self.next_try: Ticks = 0
+        #: Leader: the empty entry that must be committed before it hands over (0 = none), and when it was appended.
+        self.probe_index: Index = 0
+        self.probed_at: Ticks = 0
         #: Elections left to the others since a leader was heard.
         self.held_back = 0
 
@@ -91,7 +96,6 @@ def tick(r: Raft) -> None:
     """Advance by one tick, and decide whether this member is fit."""
     fitness, disk = r.fitness, r.persistence
     fitness.now += 1
-    disk.is_turn_due = True
     writes = fitness.writes
     if disk.handed_count > (writes[-1][0] if writes else disk.confirmed_count):
         writes.append((disk.handed_count, fitness.now))
@@ -127,12 +131,20 @@ def is_storage_stalled(r: Raft) -> bool:
 
 def is_fit(r: Raft) -> bool:
     """Whether this member could do a leader's work."""
+    return r.fitness.now >= r.fitness.unfit_until and _is_fit_apart_from_disk(r)
+
+
+def may_keep_leading(r: Raft) -> bool:
+    """Whether this leader can do its work now. A stall that has ended is no reason for an election."""
+    return not is_storage_stalled(r) and _is_fit_apart_from_disk(r)
+
+
+def _is_fit_apart_from_disk(r: Raft) -> bool:
     fitness = r.fitness
     return (
         fitness.is_able
         and not r.life.is_mute
         and not r.applying.wanted_snapshot
-        and fitness.now >= fitness.unfit_until
         and fitness.lagging_ticks < r.options.election_ticks
     )
 

@@ -47,6 +47,10 @@ def handle_append(r: Raft, m: Append) -> None:
         return
     _acknowledge_leader(r, m)
     log = r.log
+    if log.unstable_bytes > r.options.unstable_bytes_max + r.options.inflight_bytes_max:
+        # Each new leader starts with an empty window, so the backlog needs a limit here too. A refusal would
+        # make the leader send everything again at once.
+        return
     if m.prev_index < log.committed:
         # An old message; everything up to the commit index agrees.
         if not divergence.refuses_append(r, m):
@@ -115,6 +119,7 @@ def handle_heartbeat(r: Raft, m: Heartbeat) -> None:
             log_id,
             priority=priority.offered(r),
             wanted_snapshot=r.applying.wanted_snapshot,
+            has_backlog=fitness.unstable_ticks(r) > r.options.heartbeat_ticks,
         )
     )
 

@@ -12,6 +12,8 @@ if TYPE_CHECKING:
 class Inflights:
     """A first-in first-out window, bounded in messages and in bytes.
 
+    A message counts until the peer has received it. Its bytes count until they are on the peer's disk.
+
     Invariants:
         * The indexes ascend strictly.
         * ``bytes_total`` is the sum of the bytes in the window.
@@ -19,7 +21,7 @@ class Inflights:
           last message only, so that an entry larger than the window can be sent at all.
     """
 
-    __slots__ = ("_window", "bytes_max", "bytes_total", "messages_max")
+    __slots__ = ("_received", "_window", "bytes_max", "bytes_total", "messages_max")
 
     def __init__(self, *, messages_max: int, bytes_max: int) -> None:
         """Start with an empty window."""
@@ -30,6 +32,8 @@ class Inflights:
         self.bytes_total = 0
         #: (last index of the message, its bytes), oldest first.
         self._window: deque[tuple[Index, int]] = deque()
+        #: Earlier messages that the peer holds in memory, in the same form. One item may stand for many messages.
+        self._received: deque[tuple[Index, int]] = deque()
 
     def __len__(self) -> int:
         """Return the number of unanswered messages."""
@@ -47,21 +51,32 @@ class Inflights:
         self._window.append((last_index, bytes_count))
         self.bytes_total += bytes_count
 
+    def note_received(self, index: Index) -> None:
+        """Count only the bytes of the messages whose entries all lie at or below ``index``."""
+        window, last_index, bytes_count = self._window, 0, 0
+        while window and window[0][0] <= index:
+            last_index, count = window.popleft()
+            bytes_count += count
+        if last_index:
+            self._received.append((last_index, bytes_count))
+
     def free_le(self, index: Index) -> None:
         """Drop the messages whose entries all lie at or below ``index``."""
-        window = self._window
-        while window and window[0][0] <= index:
-            self.bytes_total -= window.popleft()[1]
+        for window in (self._received, self._window):
+            while window and window[0][0] <= index:
+                self.bytes_total -= window.popleft()[1]
 
     def reset(self) -> None:
         """Drop everything."""
+        self._received.clear()
         self._window.clear()
         self.bytes_total = 0
 
     def check(self) -> None:
         """Assert the invariants."""
-        indexes = [index for index, _ in self._window]
+        held = [*self._received, *self._window]
+        indexes = [index for index, _ in held]
         assert indexes == sorted(set(indexes)), "indexes must ascend"
-        assert self.bytes_total == sum(count for _, count in self._window)
-        assert len(indexes) <= self.messages_max
-        assert sum(count for _, count in list(self._window)[:-1]) < self.bytes_max
+        assert self.bytes_total == sum(count for _, count in held)
+        assert len(self._window) <= self.messages_max
+        assert sum(count for _, count in held[:-1]) < self.bytes_max

@@ -58,6 +58,7 @@ class RaftLog:
         "tail",
         "tail_bytes_max",
         "uncommitted_bytes",
+        "unhanded_bytes",
         "unstable_bytes",
     )
 
@@ -81,6 +82,8 @@ class RaftLog:
         self.tail_bytes_max = tail_bytes_max
         #: Given to the wal up to here.
         self.handed: Index = start.last_index
+        #: Bytes appended since the wal was last given entries.
+        self.unhanded_bytes = 0
         #: Known to be on the own disk up to here.
         self.durable: Index = start.last_index
         self.committed: Index = self._initial_commit(start)
@@ -155,6 +158,7 @@ class RaftLog:
 
     def take_unhanded(self) -> tuple[LogEntry, ...]:
         """Return the entries that the wal was not given yet; now it counts as given them."""
+        self.unhanded_bytes = 0
         if self.handed == self.last_index:
             return ()
         entries = tuple(self.tail.slice(self.handed + 1, self.last_index + 1))
@@ -170,6 +174,7 @@ class RaftLog:
         assert entries[0].index == self.last_index + 1, "entries must follow the log"
         bytes_count = entries_bytes(entries)
         self.tail.append(entries, bytes_count)
+        self.unhanded_bytes += bytes_count
         self.unstable_bytes += bytes_count
         self.uncommitted_bytes += bytes_count
         last = entries[-1]

@@ -56,8 +56,7 @@ class RaftOptions:
     append_bytes_max: int = 1 * _MIB
     #: `Append` messages with entries that one peer may leave unanswered.
     inflight_messages_max: int = 256
-    #: Messages that a peer, or writes that the own wal, has not answered, from which on entries leave
-    #: only once a tick: fewer and larger, and fewer answers at once when a disk wakes up.
+    #: A peer or the own wal that has left this many messages unanswered gets fewer and larger ones.
     paced_messages_min: int = 1024
     #: Bytes of entries that one peer may leave unanswered; also bounds a follower's unstable log.
     inflight_bytes_max: int = 16 * _MIB

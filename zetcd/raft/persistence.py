@@ -16,12 +16,13 @@ The rules, from which everything here follows:
 
 The wal makes one `StorageAppend` after the other durable and then releases what is attached to it.
 Any number may be under way. Each that changes something carries a `StorageAppendResp` to this core,
-so counting them tells which are done.
+so counting them tells which are done. While the disk is far behind, entries and answers are collected into
+few, large messages (`_is_backed_up`), so that only bytes limit how long a stall can last.
 """
 
 from __future__ import annotations
 
-from typing import TYPE_CHECKING
+from typing import TYPE_CHECKING, Final
 
 from zetcd.messages.raft import HardState, StorageAppendResp
 from zetcd.messages.storage import StorageAppend
@@ -32,6 +33,9 @@ if TYPE_CHECKING:
     from zetcd.raft.raft import Raft
     from zetcd.scalars import Index, NodeID, Term
 
+#: Bytes of entries that are collected into one message for a wal that is far behind.
+COLLECTED_BYTES: Final = 1024 * 1024
+
 
 class Persistence:
     """What the wal was given, what it has confirmed, and what is waiting to go there.
@@ -40,13 +44,13 @@ class Persistence:
     """
 
     __slots__ = (
+        "answers_count",
         "commit_wanted",
         "confirmed_count",
         "handed_count",
         "handed_history",
         "handed_life",
         "handed_state",
-        "is_turn_due",
         "responses",
         "snapshot",
         "snapshot_index",
@@ -67,8 +71,8 @@ class Persistence:
         self.state_at_count = 0
         #: The commit index must become durable, at least this one, even if nothing else is to be written.
         self.commit_wanted: Index = 0
-        #: Leader: nothing has been handed to the wal since the last tick.
-        self.is_turn_due = False
+        #: Messages with answers only, which the wal does not confirm, since its last confirmation.
+        self.answers_count = 0
         #: Answers for the next `StorageAppend`.
         self.responses: list[PeerMessage] = []
         #: Snapshot for the next `StorageAppend`.
@@ -104,7 +108,15 @@ class Persistence:
 
 def send_when_durable(r: Raft, message: PeerMessage) -> None:
     """Let ``message`` leave when everything this core has decided so far is durable."""
-    r.persistence.responses.append(message)
+    disk = r.persistence
+    if _is_backed_up(r):
+        # Any message may be lost, so each member gets only the newest answer of each kind.
+        disk.responses = [
+            each
+            for each in disk.responses
+            if each.to != message.to or type(each) is not type(message)
+        ]
+    disk.responses.append(message)
 
 
 def send_answer(r: Raft, message: PeerMessage) -> None:
@@ -123,51 +135,44 @@ def send_accepted(r: Raft, answer: AppendResp) -> None:
         send_when_durable(r, answer)
 
 
-def _is_paced(r: Raft) -> bool:
-    """Whether entries wait for the next tick, because too many writes are under way already.
-
-    Only a leader's: nothing waits for its own disk that does not wait for a quorum of others as well.
-    """
+def _is_backed_up(r: Raft) -> bool:
+    """Return whether too many messages wait for the wal. Its next confirmations end that."""
     disk = r.persistence
     under_way = disk.handed_count - disk.confirmed_count
-    is_paced = r.is_leader and under_way >= r.options.paced_messages_min
-    return is_paced and not disk.is_turn_due
+    return under_way > 0 and under_way + disk.answers_count >= r.options.paced_messages_min
 
 
 def has_storage_append(r: Raft) -> bool:
     """Return whether `take_storage_append` would return something."""
     disk = r.persistence
-    return (
-        (r.log.handed < r.log.last_index and not _is_paced(r))
-        or bool(disk.responses)
-        or disk.snapshot is not None
-        or disk.has_new_state(r)
-    )
+    if disk.snapshot is not None or disk.has_new_state(r):
+        return True
+    if r.log.handed == r.log.last_index and not disk.responses:
+        return False
+    return r.log.unhanded_bytes >= COLLECTED_BYTES or not _is_backed_up(r)
 
 
 def take_storage_append(r: Raft) -> StorageAppend | None:
     """Return what the wal has to do next, None if nothing."""
     disk = r.persistence
     log = r.log
-    if not disk.responses and not disk.has_new_state(r) and _is_paced(r):
+    if not has_storage_append(r):
         return None
-    disk.is_turn_due = False
     entries = log.take_unhanded()
     snapshot, disk.snapshot = disk.snapshot, None
     hard_state = _take_hard_state(r, has_company=bool(entries) or snapshot is not None)
     # A new `Life` is a new state, so there is a hard state beside it.
     life = r.life if r.life is not disk.handed_life else None
     history_state = r.histories.state if r.histories.state is not disk.handed_history else None
-    is_change = bool(entries) or hard_state is not None or snapshot is not None
-    if not is_change and not disk.responses:
-        return None
-    if is_change:
+    if entries or hard_state is not None or snapshot is not None:
         # First, so that this core knows what is durable before it steps its own vote.
         disk.responses.insert(0, _confirmation(r, snapshot))
         disk.handed_count += 1
         is_new_pair = hard_state is not None and _pair(hard_state) != _pair(disk.handed_state)
         if is_new_pair or life is not None or history_state is not None:
             disk.state_at_count = disk.handed_count
+    else:
+        disk.answers_count += 1
     if hard_state is not None:
         disk.handed_state = hard_state
     disk.handed_life = r.life
@@ -216,6 +221,7 @@ def handle_storage_append_resp(r: Raft, m: StorageAppendResp) -> None:
     if m.sender != r.node_id or disk.confirmed_count >= disk.handed_count:
         return
     disk.confirmed_count += 1
+    disk.answers_count = 0
     if m.snapshot_index >= disk.snapshot_index:
         disk.snapshot_index = 0
     # The ABA race: the entry of a write under way may have been replaced, and put back, by leaders

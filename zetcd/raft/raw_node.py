@@ -241,6 +241,8 @@ class RawNode:
         recovery.ask_founders_first(r)
         if not r.histories.id and r.is_leader:
             history.name_if_all_have_answered(r)
+        if 0 < r.fitness.probe_index <= r.log.committed and r.is_leader:
+            election.hand_over_if_due(r)
         read_only.start_round(r)
         replication.send_appends(r)
         # Last: it takes the entries, the hard state and the responses that all of the above made.

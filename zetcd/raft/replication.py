@@ -58,7 +58,7 @@ def _wants_append(r: Raft, progress: Progress) -> bool:
         log = r.log
         window = progress.inflights
         if progress.next_index <= log.last_index and not window.is_full:
-            # A peer whose disk takes seconds is sent fewer and larger messages, one for each tick.
+            # A peer that leaves many messages unanswered is sent fewer and larger ones, one for each tick.
             return progress.is_turn_due or len(window) < r.options.paced_messages_min
         # News of a commit, unless it concerns only what was not sent yet and so will tell itself.
         sent = progress.sent_commit
@@ -198,8 +198,7 @@ def handle_append_resp(r: Raft, m: AppendResp) -> None:
     progress.recovering_log_id = progress.admission_index = 0
     if not _note_match(r, progress, m.index) and not is_admitted:
         return
-    maybe_commit(r)
-    if m.sender == r.transferee:
+    if not maybe_commit(r) and m.sender == r.transferee:
         send_timeout_now_if_ready(r)
 
 
@@ -262,6 +261,10 @@ def handle_heartbeat_resp(r: Raft, m: HeartbeatResp) -> None:
     # Entries, or their answers, may have been lost, even all that fill the window. And a log that was
     # recovering shows that it counts by acknowledging something.
     is_behind = progress.match_index < r.log.last_index or progress.recovering_log_id != 0
+    if m.has_backlog:
+        progress.inflights.note_received(m.agreed_index)
+        # A peer that has received everything answers as soon as its disk does.
+        is_behind = is_behind and m.agreed_index < progress.next_index - 1
     if progress.state is ProgressState.REPLICATE and is_behind:
         progress.must_send = True
     if m.read_context:
@@ -280,7 +283,10 @@ def maybe_commit(r: Raft) -> bool:
         return False
     if r.open_changes:
         index = min(index, r.open_changes[0])
-    return log.commit_to(index)
+    has_moved = log.commit_to(index)
+    if has_moved and r.transferee:
+        send_timeout_now_if_ready(r)
+    return has_moved
 
 
 def handle_log_read(r: Raft, response: LogReadResp) -> None:
@@ -343,9 +349,12 @@ def compact_log(r: Raft, index: Index) -> Index:
 
 
 def send_timeout_now_if_ready(r: Raft) -> None:
-    """Tell the transferee to campaign once its log is complete (thesis §3.10)."""
-    progress = r.progress[r.transferee]
-    if progress.match_index == r.log.last_index:
+    """Tell the transferee to campaign once its log is complete (thesis §3.10), and committed.
+
+    A vote needs a sync. If a majority cannot sync the last entry, an election would leave the cluster without a leader.
+    """
+    progress = r.progress.get(r.transferee)
+    if progress is not None and progress.match_index == r.log.last_index == r.log.committed:
         is_chosen = r.preference.is_transferee_chosen
         r.messages.append(TimeoutNow(r.node_id, r.transferee, r.term, is_chosen=is_chosen))
         r.say(f"sends TimeoutNow to {r.transferee:x}")

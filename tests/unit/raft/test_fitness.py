@@ -1,3 +1,5 @@
+import pytest
+
 from tests.unit.raft.nodes import (
     NORMAL,
     acknowledge,
@@ -35,7 +37,47 @@ def test_a_new_leader_asks_everybody_before_it_hands_over() -> None:
     node.tick()
     node.step(HeartbeatResp(3, 1, node.term))
     node.tick()
+    persist(node)
+    acknowledge(node, node.last_index, 3)
     assert of_type(persist(node), TimeoutNow) == [TimeoutNow(1, 3, node.term)]
+
+
+def tick_without_own_disk(node, ticks, syncing):
+    """Let both peers answer heartbeats, and those in ``syncing`` entries; return messages and waiting writes."""
+    sent, writes = [], []
+    for _ in range(ticks):
+        for peer in (2, 3):
+            node.step(HeartbeatResp(peer, 1, node.term))
+        acknowledge(node, node.last_index, *syncing)
+        node.tick()
+        ready = node.ready()
+        sent += ready.messages
+        writes += [ready.append] if ready.append else []
+    return sent, writes
+
+
+@pytest.mark.parametrize("syncing", [(), (3,)])
+def test_a_leader_stays_through_a_stall_of_the_majority_that_no_follower_has_noticed(syncing):
+    node = leader_of(unstable_ticks_max=15)
+    node.propose([(NORMAL, b"x")])
+    _, first = tick_without_own_disk(node, 3, (2, 3))
+    sent, later = tick_without_own_disk(node, 100, syncing)
+    assert node.propose([(NORMAL, b"y")]) is None
+    # The followers' disks come back a moment before the leader's.
+    after, last = tick_without_own_disk(node, 5, (2, 3))
+    for write in (*first, *later, *last):
+        node.step(write.responses[0])
+    assert of_type(sent + after + tick_without_own_disk(node, 100, (2, 3))[0], TimeoutNow) == []
+    assert node.is_leader
+
+
+def test_a_requested_transfer_starts_no_election_until_a_majority_has_synced():
+    node = leader_of()
+    node.propose([(NORMAL, b"x")])
+    node.transfer_leader(3)
+    assert of_type(tick_without_own_disk(node, 3, (3,))[0], TimeoutNow) == []
+    sent, _ = tick_without_own_disk(node, 1, (2,))
+    assert [each.to for each in of_type(sent, TimeoutNow)] == [3]
 
 
 def test_a_lone_member_leads_fit_or_not() -> None:

@@ -20,6 +20,7 @@ from zetcd.messages.raft import (
     Vote,
     VoteResp,
 )
+from zetcd.raft.persistence import COLLECTED_BYTES
 
 
 def test_vote_leaves_with_the_write() -> None:
@@ -155,8 +156,7 @@ def test_answers_nobody_asked_for_are_ignored() -> None:
     node.check()
 
 
-def test_a_leader_hands_over_one_write_a_tick_when_many_are_under_way() -> None:
-    """Nothing waits for its disk alone. What a follower owes its leader is never held back."""
+def test_entries_are_collected_while_many_writes_are_under_way() -> None:
     node = leader_of(paced_messages_min=4)
     held = []
     for _ in range(10):
@@ -165,12 +165,53 @@ def test_a_leader_hands_over_one_write_a_tick_when_many_are_under_way() -> None:
         if append is not None:
             held.append(append)
     assert [len(append.entries) for append in held] == [1, 1, 1, 1]
-    node.tick()
-    append = node.ready().append
-    assert append is not None
-    assert len(append.entries) == 6
-    for each in (*held, append):
-        for response in each.responses:
-            node.step(response)
+    node.propose([(NORMAL, bytes(COLLECTED_BYTES))])
+    held.append(node.ready().append)
+    assert len(held[-1].entries) == 7
+    node.propose([(NORMAL, b"x")])
+    assert node.ready().append is None
+    for each in held:
+        node.step(each.responses[0])
+    persist(node)
     assert node.status().durable_index == node.status().last_index
-    node.check()
+
+
+def test_answers_do_not_pile_up_behind_a_stalled_disk() -> None:
+    node = follower_of(paced_messages_min=4)
+    held = []
+    for _ in range(100):
+        node.step(Append(2, 1, 5, 0, 0, 0, entries(5)))
+        ready = node.ready()
+        assert not ready.messages
+        held += [ready.append] if ready.append else []
+    assert len(held) == 4
+    node.step(held[0].responses[0])
+    assert persist(node) == [AppendResp(1, 2, 5, 1)]
+
+
+def test_a_follower_with_a_stalled_disk_keeps_up_until_its_limit_in_bytes() -> None:
+    limits = {"append_bytes_max": 1000, "inflight_bytes_max": 10_000, "unstable_bytes_max": 10_000}
+    leader = leader_of(inflight_messages_max=8, **limits)
+    follower = node_of(node_id=2, paced_messages_min=4, **limits)
+
+    def write(count):
+        for _ in range(count):
+            leader.propose([(NORMAL, bytes(68))])
+            acknowledge(leader, leader.last_index, 3)
+            leader.tick()
+            follower.tick()
+            for message in persist(leader):
+                follower.step(message)
+            for message in follower.ready().messages:
+                leader.step(message)
+
+    write(90)
+    assert follower.status().committed == leader.last_index
+    write(90)
+    assert 100 <= follower.last_index <= 110
+    for _ in range(5):
+        # This empties the leader's window.
+        leader.report_unreachable(2)
+        write(100)
+    assert 200 <= follower.last_index <= 212
+    assert follower.status().durable_index == 0

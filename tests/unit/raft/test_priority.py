@@ -26,6 +26,9 @@ def run(node, ticks, priorities, *, lag=None):
         persist(node)
         node.tick()
         persist(node)
+        if not lag:
+            acknowledge(node, node.last_index, *priorities)
+            persist(node)
         if node.status().transferee:
             return tick + 1, node.status().transferee
     return None
