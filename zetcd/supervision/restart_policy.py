@@ -15,6 +15,8 @@ Busy is not dead
     An actor that does not report is not stuck for that alone. The supervisor asks the kernel what its thread does
     (`Activity`). One that computes, or waits for a core, makes progress. One that sleeps or is stopped does not, and is
     replaced. So is one that computes for minutes without a report. Long tasks run in slices, so that is a defect.
+    An actor that waits for a disk is never killed: it could not die before the disk answers, its successor would wait
+    too, and nobody would learn whether its sync had failed.
 
 Which deaths stop the member
     Only those that no client can cause at will. An actor that handles what clients or strangers send (`EXPOSED`) is
@@ -259,7 +261,8 @@ class RestartPolicy:
         actor = self._actors[key]
         before, actor.last_seen = actor.last_seen, activity
         actor.first_seen = actor.first_seen or activity
-        if activity.is_runnable or (before is not None and activity.has_worked_since(before)):
+        has_worked = before is not None and activity.has_worked_since(before)
+        if has_worked or activity.is_runnable or activity.waits_for_disk:
             actor.active_at = now
 
     def progressed(self, key: ActorKey) -> None:
@@ -293,9 +296,6 @@ class RestartPolicy:
             return f"was stopped by a signal for {idle:.1f} s" if is_stuck else ""
         if actor.busy_seconds > config.busy_seconds_max:
             return f"used {actor.busy_seconds:.0f} s of processor time without a report"
-        if seen is not None and seen.waits_for_disk:
-            is_stuck = idle > max(self._silence_max(key), config.wal_silent_seconds_max)
-            return f"waited for a disk for {idle:.1f} s" if is_stuck else ""
         is_stuck = idle > self._silence_max(key)
         return f"was silent for {idle:.1f} s and did no work" if is_stuck else ""
 

@@ -197,11 +197,13 @@ def test_an_endless_loop_is_killed(node):
     assert "processor time without a report" in node.policy.kill_reason(GATEWAY)
 
 
-def test_any_actor_may_wait_for_a_disk_as_long_as_wal(node):
-    node.kernel[APPLY] = lambda _: Activity(b"D")
-    assert node.wait(30.0, silent=(APPLY,)) == Actions()
-    assert node.wait(0.5, silent=(APPLY,)).kill == (APPLY,)
-    assert node.policy.kill_reason(APPLY) == "waited for a disk for 30.5 s"
+@pytest.mark.parametrize("actor", [APPLY, WAL])
+def test_an_actor_may_wait_for_a_disk_for_any_time(node, actor):
+    node.kernel[actor] = lambda _: Activity(b"D")
+    assert node.wait(3600.0, silent=(actor,)) == Actions()
+    # The time of the stall does not count against it afterwards.
+    node.kernel[actor] = lambda _: Activity(b"S")
+    assert node.wait(1.0, silent=(actor,)) == Actions()
 
 
 def test_a_start_that_works_may_take_longer_than_the_limit():
