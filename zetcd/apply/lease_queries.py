@@ -8,7 +8,7 @@ here
 3. if it renewed a lease whose remaining TTL had been checkpointed: until a checkpoint of 0 is
 applied.
    Otherwise the next leader would count from the old checkpoint and end the lease earlier than
-   the answer promised.
+   the answer promised. If that takes long, as when disks stall, only those renewals are left open.
 
 During a long entry nothing else is applied, so for 1 and 3 it is enough that the entries are committed. A question is
 answered if those that wait (`Backlog`) cannot make the answer untrue. The other questions of the query are left open,
@@ -63,6 +63,8 @@ from zetcd.scalars import LeaseID, Revision, Term
 QUERIES_MAX: Final = 4096
 #: Bytes of the keys that one answer lists: it must fit into a frame between members.
 KEYS_BYTES_MAX: Final = 12 * 1024 * 1024
+#: How long the other answers of a query wait for the checkpoints of some renewals.
+SETTLE_SECONDS: Final = 0.1
 #: What a listed key counts beside its own bytes.
 _KEY_OVERHEAD_BYTES: Final = 2
 
@@ -83,8 +85,10 @@ class _Unsettled:
     """An answer that waits for checkpoints of 0."""
 
     query: LeaderQuery
-    body: bytes
-    leases: tuple[LeaseID, ...]
+    bodies: list[bytes]
+    #: The leases that need a checkpoint, by the position of their question.
+    leases: dict[int, LeaseID]
+    since: float
 
 
 class LeaseQueries:
@@ -148,7 +152,7 @@ class LeaseQueries:
         self._seen = len(self._waiting)
         unsettled, self._unsettled = self._unsettled, []
         for item in unsettled:
-            self._settle(item, leader)
+            self._settle(item, leader, now)
         answers, self._answers = tuple(self._answers), []
         return LeaseQueriesReady(answers, tuple(checkpoints.values()))
 
@@ -181,21 +185,32 @@ class LeaseQueries:
             self._answer_in_pause(query, questions, header, now, checkpoints, backlog=backlog)
             return
         bodies = self._prepare(query, questions, header, now)
-        body, unsettled = self._answer_all(questions, bodies, leader.term, now)
-        for lease_id in unsettled:
+        answers, unsettled = self._answer_all(questions, bodies, leader.term, now)
+        for lease_id in unsettled.values():
             checkpoints[lease_id] = LeaseCheckpoint(lease_id, 0)
-        self._unsettled.append(_Unsettled(query, body, unsettled))
+        self._unsettled.append(_Unsettled(query, answers, unsettled, now))
 
-    def _settle(self, item: _Unsettled, leader: LeaderInfo) -> None:
-        """Let an answer go once its checkpoints are applied."""
+    def _settle(self, item: _Unsettled, leader: LeaderInfo, now: float) -> None:
+        """Let an answer go once its checkpoints are applied, or without the renewals that still wait for theirs."""
         refusal = _refusal(item.query.term, leader)
         if refusal is not None:
             self._refuse(item.query, refusal)
-        elif all(map(self._applier.lessor.is_uncheckpointed, item.leases)):
-            query = item.query
-            self._answers.append(LeaderAnswer(query.origin, query.request_id, item.body))
-        else:
+            return
+        lessor = self._applier.lessor
+        waiting = [at for at, each in item.leases.items() if not lessor.is_uncheckpointed(each)]
+        if waiting and now < item.since + SETTLE_SECONDS:
             self._unsettled.append(item)
+            return
+        for position in waiting:
+            item.bodies[position] = NIL
+        self._answer(item.query, item.bodies)
+
+    def _answer(self, query: LeaderQuery, bodies: list[bytes]) -> None:
+        """Answer a query; the gateway asks again where the body is `NIL`."""
+        # With an error, a gateway that does not know of open questions asks all of them again.
+        number = RequestTooManyRequests.number if NIL in bodies else 0
+        body = encode([msgspec.Raw(each) for each in bodies])
+        self._answers.append(LeaderAnswer(query.origin, query.request_id, body, number))
 
     @property
     def _is_stopped(self) -> bool:
@@ -238,10 +253,7 @@ class LeaseQueries:
             else:
                 response = self._time_to_live(question.id, header, now, [])
                 bodies.append(encode(response) if self._stays(question.id, backlog) else NIL)
-        # With an error, a gateway that does not know of open questions asks all of them again.
-        number = RequestTooManyRequests.number if NIL in bodies else 0
-        body = encode([msgspec.Raw(each) for each in bodies])
-        self._answers.append(LeaderAnswer(query.origin, query.request_id, body, number))
+        self._answer(query, bodies)
 
     def _renew_in_pause(
         self,
@@ -355,24 +367,24 @@ class LeaseQueries:
 
     def _answer_all(
         self, questions: tuple[_Question, ...], prepared: dict[int, bytes], term: Term, now: float
-    ) -> tuple[bytes, tuple[LeaseID, ...]]:
+    ) -> tuple[list[bytes], dict[int, LeaseID]]:
         """Return the encoded answers, and the leases whose checkpoints must go first."""
         lessor = self._applier.lessor
         header = ResponseHeader(self._revision, term)
-        bodies: list[msgspec.Raw] = []
-        unsettled: list[LeaseID] = []
+        bodies: list[bytes] = []
+        unsettled: dict[int, LeaseID] = {}
         for position, question in enumerate(questions):
             if position in prepared:
-                bodies.append(msgspec.Raw(prepared[position]))
+                bodies.append(prepared[position])
             elif isinstance(question, LeaseKeepAliveRequest):
                 renewal = lessor.renew(question.id, now)
                 if renewal.needs_checkpoint:
-                    unsettled.append(question.id)
+                    unsettled[position] = question.id
                 response = LeaseKeepAliveResponse(header, question.id, renewal.ttl)
-                bodies.append(msgspec.Raw(encode(response)))
+                bodies.append(encode(response))
             else:
-                bodies.append(msgspec.Raw(encode(self._time_to_live(question.id, header, now, []))))
-        return encode(bodies), tuple(unsettled)
+                bodies.append(encode(self._time_to_live(question.id, header, now, [])))
+        return bodies, unsettled
 
     def _time_to_live(
         self, lease: LeaseID, header: ResponseHeader, now: float, keys: list[bytes]

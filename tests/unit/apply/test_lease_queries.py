@@ -114,6 +114,18 @@ def test_a_renewal_waits_until_the_old_checkpoint_is_gone(
     assert answers_of((answer,)) == [LeaseKeepAliveResponse(ResponseHeader(3, 1), 7, 60)]
 
 
+def test_a_renewal_that_waits_for_a_stalled_log_holds_up_no_other_one(machine, queries):
+    machine.ask(LeaseGrantRequest(5, 8))
+    machine.apply(machine.entry(LeaseCheckpointRequest((LeaseCheckpoint(7, 20),), 1)))
+    for now in range(1, 200):
+        queries.step(query(LeaseKeepAliveRequest(7), LeaseKeepAliveRequest(8)))
+        assert queries.ready(LEADER, now).answers == ()
+        [answer] = queries.ready(LEADER, now + 0.25).answers
+        waiting, renewed = decoder_of(tuple[LeaseKeepAliveResponse | None, ...]).decode(answer.body)
+        assert (waiting, renewed.ttl, len(queries)) == (None, 5, 0)
+    assert machine.lessor.expired(200.0, 10) == []
+
+
 def test_a_renewal_that_waits_is_refused_when_leadership_is_lost(
     machine: Machine, queries: LeaseQueries
 ) -> None:
