@@ -75,6 +75,15 @@ def bound_listeners(config: Config) -> Listeners:
     return listeners
 
 
+class _Certificates(NamedTuple):
+    """Everything that is read from the certificate files."""
+
+    grpc: ServerSide
+    http: ServerSide
+    samples: tuple[Figure, ...]
+    expires_at: float
+
+
 class EtcdListening:
     """Opens the listeners, and reopens them with new certificates."""
 
@@ -103,15 +112,13 @@ class EtcdListening:
         self._expires_at = float("inf")
         self._files = WatchedFiles(files_of(self._security))
         if any(listener.is_secure for listener in listeners.all):
-            self._tls, self._http_tls = _read_certificates(config)
-            self._note_certificates()
+            self._use(_read_certificates(config))
             server.admits = http.admits = self._admits
             if self._security.client_cert_auth:
                 server.user_of = http.user_of = _user_of
 
-    def _note_certificates(self) -> None:
-        self.samples = certificate_metrics(self._security, "client")
-        self._expires_at = expiry_of(self._security)
+    def _use(self, certificates: _Certificates) -> None:
+        self._tls, self._http_tls, self.samples, self._expires_at = certificates
 
     def problem(self) -> str:
         """Return why a client cannot connect; empty = no reason is seen."""
@@ -155,14 +162,13 @@ class EtcdListening:
         if self._tls is None:
             return
         read = partial(_read_certificates, self._config)
-        async for tls in renewals(self._files, read):
-            self._tls, self._http_tls = tls
-            self._note_certificates()
+        async for certificates in renewals(self._files, read):
+            self._use(certificates)
             old = [*self._server.release_listeners(), *self._http.release_listeners()]
             await self.open()
             for listener in old:
                 listener.close()
-            await self._close_revoked(tls[0].admission)
+            await self._close_revoked(certificates.grpc.admission)
 
     async def _close_revoked(self, admission: Admission) -> None:
         """Close the open connections whose certificates are now revoked."""
@@ -193,10 +199,15 @@ def _user_of(connection: asyncio.Transport) -> str:
     return common_name(certificate) if certificate else ""
 
 
-def _read_certificates(config: Config) -> tuple[ServerSide, ServerSide]:
+def _read_certificates(config: Config) -> _Certificates:
     """Return what listeners with and without gRPC need for TLS; raises as `server_side`."""
     security = config.client_transport_security
-    return server_side(config, security), server_side(config, security, HTTP_PROTOCOLS)
+    return _Certificates(
+        server_side(config, security),
+        server_side(config, security, HTTP_PROTOCOLS),
+        certificate_metrics(security, "client"),
+        expiry_of(security),
+    )
 
 
 def _context(tls: ServerSide | None, listener: Listener) -> ssl.SSLContext | None:

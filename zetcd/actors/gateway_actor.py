@@ -20,6 +20,7 @@ from zetcd.gateway.native.session import Session
 from zetcd.gateway.pending import Credentials
 from zetcd.messages.node import Shutdown
 from zetcd.runtime.client_socket import ClientSocket, SendResult, ZmqClientSocket
+from zetcd.runtime.files.background import poll_in_background
 from zetcd.runtime.native_keys import NativeKeys, native_keys
 from zetcd.runtime.sockets.inlet import Pollable, Waiter
 from zetcd.telemetry import log as telemetry
@@ -136,6 +137,8 @@ def build(setting: ActorSetting) -> tuple[Actor, Sequence[Pollable]]:
         config.listen_native_client_urls, address.instance, config.gateway.native_processes
     )
     keys = native_keys(config)
+    if keys is not None:
+        poll_in_background(keys.follow_files)
     try:
         socket = ZmqClientSocket(
             setting.context,

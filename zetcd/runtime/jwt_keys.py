@@ -131,7 +131,6 @@ class JwtTokens:
         self._method = options.sign_method
         self._wall_seconds = wall_seconds
         self._files = WatchedFiles(tuple(filter(None, (options.priv_key, options.pub_key))))
-        self._checked_at = 0
         self._withdrawals = 0
         self._keys = read_keys(options)
         if self._method in _HASHES:
@@ -139,12 +138,12 @@ class JwtTokens:
             self._signer.register_algorithm(self._method, _Secret(_HASHES[self._method]))
         else:
             self._signer = PyJWS(algorithms=(self._method,))
-        self._check_keys()
+        self._check_keys(self._keys)
 
-    def _check_keys(self) -> None:
+    def _check_keys(self, keys: Keys) -> None:
         """Refuse keys that the method cannot use, such as another curve; say that they are short."""
         algorithm = self._signer.get_algorithm_by_name(self._method)
-        for key in self._keys.checking:
+        for key in keys.checking:
             try:
                 weakness = algorithm.check_key_length(algorithm.prepare_key(key))
             except PyJWTError as error:
@@ -152,29 +151,24 @@ class JwtTokens:
             if weakness:
                 structlog.get_logger().warning("tokens have a weak key", reason=weakness)
 
-    def _follow_files(self) -> None:
-        """Read the keys again if the files have changed, at most once a second."""
-        now = self._wall_seconds()
-        if now == self._checked_at:
-            return
-        self._checked_at = now
+    def follow_files(self) -> None:
+        """Read the keys again if the files have changed; a background thread calls this."""
         if not self._files.have_changed():
             return
         before, log = self._keys, structlog.get_logger()
         try:
-            self._keys = read_keys(self._options)
-            self._check_keys()
+            keys = read_keys(self._options)
+            self._check_keys(keys)
         except (OSError, ValueError) as error:
             # Half of them is written, or one of two: the next change brings the rest.
-            self._keys = before
             log.warning("keys of tokens cannot be used, the old ones stay", error=str(error))
         else:
+            self._keys = keys
             self._withdrawals += any(key not in self._keys.checking for key in before.checking)
             log.info("keys of tokens were read again", files=self._files.paths)
 
     def issue(self, user: str, state: AuthState) -> str:
         """See `Tokens.issue`."""
-        self._follow_files()
         if self._keys.signing is None:
             raise TokensVerifyOnly
         claims = claims_for(user, state.revision, self._options, self._wall_seconds())
@@ -182,7 +176,6 @@ class JwtTokens:
 
     def read(self, text: str, records: Records) -> Proof | None:
         """See `Tokens.read`; a password that has changed since then is noticed with the user's permissions."""
-        self._follow_files()
         now = self._wall_seconds()
         claims = self._verified(text)
         if claims is None:
@@ -192,7 +185,6 @@ class JwtTokens:
 
     def withdrawals(self) -> int:
         """See `Tokens.withdrawals`."""
-        self._follow_files()
         return self._withdrawals
 
     def signed_user(self, text: str) -> str:

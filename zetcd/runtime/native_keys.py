@@ -4,13 +4,14 @@ ZeroMQ asks about the key of each client that connects, and waits for the answer
 (ZAP, RFC 27). The gateway's own loop answers, a few in each turn, from a table in memory.
 
 Invariants
-    - Nothing here waits.
+    - Nothing here waits, except `NativeKeys.follow_files`, which a background thread calls.
     - A file that cannot be used leaves the keys that were read before.
 """
 
 from __future__ import annotations
 
 import time
+from collections import deque
 from collections.abc import Iterator
 from contextlib import contextmanager
 from typing import Final
@@ -32,8 +33,6 @@ from zetcd.telemetry.rate_limited_log import RateLimitedLog
 _ENDPOINT: Final = "inproc://zeromq.zap.01"
 #: Clients let in, or not, before the gateway does something else.
 _ANSWERS_PER_TURN_MAX: Final = 64
-#: Files are checked at most this often.
-_CHECK_SECONDS: Final = 1.0
 _VERSION: Final = b"1.0"
 _REASONS: Final = {
     int(zmq.PROTOCOL_ERROR_ZMTP_MECHANISM_MISMATCH): "it does not encrypt",
@@ -63,22 +62,18 @@ class NativeKeys:
         self._key_file = WatchedFiles((key_file,))
         self._client_files = WatchedFiles((client_keys_file,) if client_keys_file else ())
         #: Keys that were taken out of the file, or given to another user, since the last `take_withdrawn`.
-        self._withdrawn: set[bytes] = set()
-        self._check_at = 0.0
+        self._withdrawn: deque[bytes] = deque()
         #: The file holds another key than `pair` now.
         self.is_outdated = False
 
-    def follow_files(self, now: float) -> None:
-        """Check the files, at most once a second."""
-        if now < self._check_at:
-            return
-        self._check_at = now + _CHECK_SECONDS
+    def follow_files(self) -> None:
+        """Read the files again if they have changed."""
         log = structlog.get_logger()
         try:
             if self._client_files.have_changed():
                 before, now_known = self._clients or {}, read_public(self._client_keys_file)
                 self._clients = now_known
-                self._withdrawn.update(
+                self._withdrawn.extend(
                     key for key, name in before.items() if now_known.get(key) != name
                 )
                 log.info("keys of clients were read again", keys=len(now_known))
@@ -90,8 +85,7 @@ class NativeKeys:
 
     def take_withdrawn(self) -> set[bytes]:
         """Return the keys whose connections must end, once."""
-        withdrawn, self._withdrawn = self._withdrawn, set()
-        return withdrawn
+        return {self._withdrawn.popleft() for _ in range(len(self._withdrawn))}
 
     def user_of(self, key: bytes) -> str | None:
         """Return whose a public key is, "" = nobody's; None: it is not welcome."""
@@ -144,7 +138,6 @@ class Doorkeeper:
     def answer(self) -> None:
         """Answer the questions that wait, at most some of them."""
         now = time.monotonic()
-        self._keys.follow_files(now)
         for _ in range(_ANSWERS_PER_TURN_MAX):
             if not has_input(self.inbox):
                 break

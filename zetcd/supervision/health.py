@@ -23,6 +23,7 @@ from zetcd.messages.node import Figure
 from zetcd.messages.request_text import printable
 from zetcd.metrics import sample
 from zetcd.runtime.files.archive_hold import read_summary
+from zetcd.runtime.files.background import LatestResult
 from zetcd.supervision.evidence import ArchiverWatch, GatewayFailures, ReplicatorWatch
 from zetcd.supervision.service import service_of
 
@@ -66,7 +67,8 @@ class NodeHealth:
         self._gateway_failures = GatewayFailures()
         self._write_failures: tuple[WriteFailure, ...] = ()
         self.repair = RepairCondition()
-        self.archiver = ArchiverWatch(partial(read_summary, Path(config.wal_dir)))
+        self.archive_summary = LatestResult(partial(read_summary, Path(config.wal_dir)), None)
+        self.archiver = ArchiverWatch(self.archive_summary)
         self.replicator = ReplicatorWatch()
 
     def note_gateways(self, gateways: Mapping[str, Mapping[str, str] | None], now: float) -> None:

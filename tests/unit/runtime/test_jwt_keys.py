@@ -64,6 +64,7 @@ class Files:
     def __init__(self, directory: Path) -> None:
         self.private, self.public = directory / "private", directory / "public"
         self.now = NOW
+        self._made: list[JwtTokens] = []
 
     def write(self, method: str) -> None:
         is_secret = method.startswith("HS")
@@ -78,7 +79,8 @@ class Files:
         text += f",pub-key={self.public}" if with_public else ""
         options = parse_auth_token(text)
         assert options is not None
-        return JwtTokens(options, lambda: self.now)
+        self._made.append(JwtTokens(options, lambda: self.now))
+        return self._made[-1]
 
     def replace(self, file: Path, content: bytes) -> None:
         """Write a file anew, as whoever renews keys does; a second passes."""
@@ -86,6 +88,8 @@ class Files:
         new.write_bytes(content)
         new.replace(file)
         self.now += 1
+        for tokens in self._made:
+            tokens.follow_files()
 
 
 @pytest.fixture

@@ -44,6 +44,7 @@ class Port:
         pair = KeyPair.new(name)
         with self.clients_file.open("a") as file:
             file.write(f"curve-public {pair.public.decode()} {name}\n")
+        self.keys.follow_files()
         return pair
 
     def connect(self, pair: KeyPair | None, server: bytes = b"") -> zmq.Socket[bytes]:
@@ -118,19 +119,16 @@ def test_without_a_file_of_clients_everybody_may_connect_and_is_nobody(tmp_path:
 def test_files_are_followed_and_damage_changes_nothing(tmp_path: Path) -> None:
     with opened(tmp_path) as port:
         keys, alice = port.keys, port.allow("alice")
-        keys.follow_files(1.0)
         assert keys.user_of(alice.public) == "alice"
         port.clients_file.write_text("curve-public half")
         with structlog.testing.capture_logs() as logs:
-            keys.follow_files(2.0)
+            keys.follow_files()
         assert keys.user_of(alice.public) == "alice"
         assert "clients: line 1 is not" in logs[0]["error"]
         port.clients_file.write_text("")
-        # Not more than once a second.
-        keys.follow_files(2.5)
         assert keys.user_of(alice.public) == "alice"
         assert keys.take_withdrawn() == set()
-        keys.follow_files(3.0)
+        keys.follow_files()
         assert keys.user_of(alice.public) is None
         assert keys.take_withdrawn() == {alice.public}
         assert keys.take_withdrawn() == set()
@@ -142,7 +140,7 @@ def test_a_key_that_is_withdrawn_after_the_handshake_opens_no_session(tmp_path: 
         client = port.connect(alice)
         receive(port.socket)
         port.clients_file.write_text(f"curve-public {bob.public.decode()} bob\n")
-        port.keys.follow_files(float("inf"))
+        port.keys.follow_files()
         # Another HELLO begins another session.
         client.send(HELLO)
         client.send(PING)
@@ -155,10 +153,10 @@ def test_a_new_key_of_the_member_is_noticed(tmp_path: Path) -> None:
     newer, _ = write_keys(tmp_path / "new", "node1")
     keys = NativeKeys(str(secret), "")
     texts = {"half": False, secret.read_text() + "\n": False, newer.read_text(): True}
-    for now, text in enumerate(texts):
+    for text, is_outdated in texts.items():
         secret.write_text(text)
-        keys.follow_files(float(now))
-        assert keys.is_outdated == texts[text]
+        keys.follow_files()
+        assert keys.is_outdated == is_outdated
 
 
 @pytest.mark.parametrize("setting", ["native-key-file", "native-client-keys-file"])

@@ -10,10 +10,13 @@ from zetcd.config import Config
 from zetcd.config.auth_token import parse_auth_token
 from zetcd.errors import ConfigError, Problem
 from zetcd.gateway.auth.simple_tokens import SimpleTokens
+from zetcd.runtime.files.background import poll_in_background
 
 
-def tokens_of(config: Config) -> Tokens | None:
+def tokens_of(config: Config, *, follows_files: bool = True) -> Tokens | None:
     """Return what makes and checks tokens; None: nobody logs in by password.
+
+    With ``follows_files``, a background thread reads the keys again whenever their files change.
 
     Raises:
         ConfigError: a file of keys cannot be used.
@@ -28,12 +31,15 @@ def tokens_of(config: Config) -> Tokens | None:
     from zetcd.runtime.jwt_keys import JwtTokens  # noqa: PLC0415 - costs half a second to load
 
     try:
-        return JwtTokens(options, _wall_seconds)
+        tokens = JwtTokens(options, _wall_seconds)
     except (OSError, ValueError) as error:
         problem = Problem(
             "auth-token", config.auth_token, f"cannot be used: {error}", "fix or replace the files"
         )
         raise ConfigError(problems=[problem]) from None
+    if follows_files:
+        poll_in_background(tokens.follow_files)
+    return tokens
 
 
 def _wall_seconds() -> int:

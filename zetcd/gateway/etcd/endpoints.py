@@ -65,6 +65,10 @@ _HEADERS: Final = (
 )
 #: zlib's number for the format of gzip.
 _GZIP: Final = 31
+#: The console's files are read at the start, because a running gateway must not wait for a disk.
+_CONTENTS: Final = {
+    each.name: each.read_bytes() for each in FOLDER.iterdir() if each.suffix in _TYPES
+}
 
 
 class _File(NamedTuple):
@@ -73,7 +77,7 @@ class _File(NamedTuple):
 
 
 class Console:
-    """Serves the files of the console. Each is read at its first request, so an unused console takes no memory."""
+    """Serves the files of the console. Each is compressed at its first request."""
 
     def __init__(self, mode: str) -> None:
         """Serve the page in a mode of the setting ``console``."""
@@ -101,8 +105,8 @@ class Console:
     def _read(self, name: str) -> _File | None:
         if name == _SETTINGS:
             content = msgspec.json.encode({"console": self._mode})
-        elif name in [each.name for each in FOLDER.iterdir() if each.suffix in _TYPES]:
-            content = (FOLDER / name).read_bytes()
+        elif name in _CONTENTS:
+            content = _CONTENTS[name]
         else:
             return None
         tag = f'W/"{zlib.crc32(content):x}-{len(content):x}"'

@@ -24,12 +24,14 @@ import socket
 import stat
 import time
 from collections.abc import Callable
+from concurrent.futures import Future, wait
 from pathlib import Path
 from typing import Final
 
 import structlog
 
 from zetcd.errors import DataDirMismatch, DiskFailed
+from zetcd.runtime.files.background import in_background
 from zetcd.runtime.files.durable import OSFileSystem
 from zetcd.runtime.files.given_directories import take_directory
 
@@ -166,6 +168,8 @@ class DataDirectory:
         self._incarnation = 0
         #: Numbers up to here are durably taken, for this supervisor alone.
         self._reserved = 0
+        #: The reservation of the next numbers, which begins when half of the current ones are used.
+        self._ahead: Future[int] | None = None
 
     @classmethod
     def open(
@@ -215,27 +219,30 @@ class DataDirectory:
         """
         if self._incarnation == self._reserved:
             try:
-                self._reserve()
+                last = self._reserve() if self._ahead is None else self._ahead.result()
             except OSError as error:
                 raise DiskFailed(f"{self.path / _INCARNATION_NAME}: {error}") from error
+            self._incarnation, self._reserved = last, last + INCARNATIONS_RESERVED
         self._incarnation += 1
+        if self._reserved - self._incarnation == INCARNATIONS_RESERVED // 2:
+            self._ahead = in_background(self._reserve)
         return self._incarnation
 
-    def _reserve(self) -> None:
-        """Take the next numbers, durably, before any of them is given out.
+    def _reserve(self) -> int:
+        """Take the next numbers, durably, before any of them is given out; return the number before them.
 
         Written in place, ten bytes in one call: it needs no free space on the disk, and the death
         of a process cannot tear it.
         """
         content = os.pread(self._counter, _INCARNATION_DIGITS + 1, 0).strip(b"\0\n")
         # A power loss before the first sync may leave a file of the right length without content.
-        last = self._incarnation if not content else self._parse(content)
+        last = self._reserved if not content else self._parse(content)
         reserved = last + INCARNATIONS_RESERVED
         os.pwrite(self._counter, f"{reserved:0{_INCARNATION_DIGITS}d}".encode(), 0)
         os.fdatasync(self._counter)
         if not content:
             OSFileSystem().sync_directory(str(self.path))
-        self._incarnation, self._reserved = last, reserved
+        return last
 
     def _parse(self, content: bytes) -> int:
         """Return the number in the counter's file; if it is of no use, that from which to continue."""
@@ -250,10 +257,12 @@ class DataDirectory:
         )
         os.ftruncate(self._counter, _INCARNATION_DIGITS)
         # Above what the processes of this node have already.
-        return self._incarnation
+        return self._reserved
 
     def close(self) -> None:
         """Release the lock, as far as this process holds it."""
+        if self._ahead is not None:
+            wait([self._ahead])
         os.close(self._counter)
         os.close(self._lock)
 

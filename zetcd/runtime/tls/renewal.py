@@ -8,6 +8,7 @@ from typing import Final, TypeVar
 
 import structlog
 
+from zetcd.runtime.files.background import in_background
 from zetcd.runtime.tls.contexts import WatchedFiles
 
 T = TypeVar("T")
@@ -17,15 +18,18 @@ RENEWAL_INTERVAL_SECONDS: Final = 1.0
 
 
 async def renewals(files: WatchedFiles, read: Callable[[], T]) -> AsyncIterator[T]:
-    """Yield what ``read`` makes of the files each time they have changed; a failed read is tried again."""
+    """Yield what ``read`` makes of the files each time they have changed; a failed read is tried again.
+
+    ``read`` runs in a thread, and must do all the reading: the event loop never waits for a disk.
+    """
     log = structlog.get_logger()
     failure = ""
     while True:
         await asyncio.sleep(RENEWAL_INTERVAL_SECONDS)
-        if not files.have_changed() and not failure:
+        if not await asyncio.wrap_future(in_background(files.have_changed)) and not failure:
             continue
         try:
-            found = read()
+            found = await asyncio.wrap_future(in_background(read))
         except (OSError, ValueError) as error:
             # Half written, unreadable, or the process is out of descriptors.
             if repr(error) != failure:
