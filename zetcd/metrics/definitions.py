@@ -165,6 +165,7 @@ _TABLE: Final = (
     _gauge("zetcd_actor_open_fds", "Open files of an actor's process.", "actor"),
     _gauge("zetcd_actor_ready", "1 if an actor is ready, otherwise 0.", "actor"),
     _counter("zetcd_actor_restarts_total", "Restarts of an actor.", "actor"),
+    _counter("zetcd_log_lines_dropped_total", "Log lines dropped because an output was blocked or too slow."),
     _histogram("zetcd_raft_tick_lateness_seconds", "How late a tick of raft's clock was.", exponential(0.0005, 2, 14)),
     _gauge("zetcd_raft_fit_to_lead", "1 if this member is fit to lead, otherwise 0."),
     _histogram("zetcd_wal_batch_entries", "Entries in one write to the log.", exponential(1, 2, 13)),
