@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import os
+from collections.abc import Iterator
 
 import pytest
 from hypothesis import HealthCheck, settings
@@ -10,6 +11,7 @@ from xdist.remote import Producer  # type: ignore[import-untyped]
 from xdist.scheduler import LoadScopeScheduling  # type: ignore[import-untyped]
 
 from tests import skips, tiers
+from zetcd.runtime.lmdb.memory_directory import remove_orphans
 
 # Deadlines would fail on a busy machine and say nothing about the code.
 _SHARED = {"deadline": None, "print_blob": True, "suppress_health_check": [HealthCheck.too_slow]}
@@ -74,6 +76,13 @@ class SideBySide(LoadScopeScheduling):  # type: ignore[misc]
 def pytest_xdist_make_scheduler(config: pytest.Config, log: Producer) -> SideBySide:
     """Decide which worker runs which test."""
     return SideBySide(config, log)
+
+
+@pytest.fixture(autouse=True, scope="module")
+def _free_memory(tmp_path_factory: pytest.TempPathFactory) -> Iterator[None]:
+    """Remove the stores that killed members have left in memory: pytest keeps their data directories."""
+    yield
+    remove_orphans(abandoned=tmp_path_factory.getbasetemp())
 
 
 @pytest.fixture

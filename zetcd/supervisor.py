@@ -33,7 +33,7 @@ from zetcd.actors.actor import (
     gateway_addresses,
 )
 from zetcd.actors.apply.entry_mark import EntryMark
-from zetcd.actors.apply.store_failures import distrust_store, take_report
+from zetcd.actors.apply.store_failures import distrust_store, retries_on_disk, take_report
 from zetcd.config import Config
 from zetcd.errors import ExitCode
 from zetcd.messages.codec import UnionDecoder
@@ -169,7 +169,7 @@ class Supervisor:
             context=context,
         )
         self._control = ControlServer(context, Path(config.runtime_dir), self._asked)
-        self._entry_mark = EntryMark(config.runtime_dir)
+        self._entry_mark = EntryMark(config.memory_dir or config.runtime_dir)
         self._entry_mark.clear()
         self._health = NodeHealth(config, notifies=bool(notify_socket))
         self._overview = NodeOverview(config.name, self._processes.reported_samples, self.status)
@@ -378,6 +378,8 @@ class Supervisor:
         repairs = self._repairs
         if (damage := take_report(self._config, pid)) is not None:
             repairs.report(Found(damage), address.role)
+            return ExitCode.RESTORE
+        if address == APPLY and retries_on_disk(self._config, code):
             return ExitCode.RESTORE
         hung = self._policy.has_hung(address)
         if found := repairs.policy.suspicion(address.role, code, time.time(), hung=hung):

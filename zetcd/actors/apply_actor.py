@@ -41,6 +41,7 @@ from zetcd.actors.apply.proposer import Proposer
 from zetcd.actors.apply.standby import StandbyDuties
 from zetcd.actors.apply.store_conversion import StoreConversion
 from zetcd.actors.apply.store_encryption import StoreEncryption, encryption_of
+from zetcd.actors.apply.store_moves import moves_of
 from zetcd.actors.apply.store_opening import Shortfall, open_store
 from zetcd.actors.run import ActorSetting
 from zetcd.actors.slow_request_log import say_slow_apply
@@ -90,6 +91,8 @@ from zetcd.mvcc.backend import Backend
 from zetcd.runtime.files.durable import FileSystem, OSFileSystem
 from zetcd.runtime.lmdb import trust as lmdb_trust
 from zetcd.runtime.lmdb.defragmentation import DefragmentableStore
+from zetcd.runtime.lmdb.placement import placement_of
+from zetcd.runtime.lmdb.places import home_of
 from zetcd.runtime.mailbox import Address
 from zetcd.runtime.sockets.inlet import Pollable, Waiter
 from zetcd.scalars import Index
@@ -150,7 +153,11 @@ def build(setting: ActorSetting) -> tuple[Actor, Sequence[Pollable]]:
     # The snapshot actor removes old files, unless one may have what was not encrypted: that must go at once.
     removes_old = bool(config.encryption_key_file)
     backend = DefragmentableStore(
-        opened, Path(config.store_dir()), config.map_bytes(), removes_old=removes_old
+        opened,
+        Path(config.store_dir()),
+        config.map_bytes(),
+        removes_old=removes_old,
+        placement=placement_of(config),
     )
     backend.reader_check()
     applier = open_applier(config, backend)
@@ -238,8 +245,13 @@ class ApplyActor(Actor):
             on_compacted=self._answers.compacted,
             on_defragmented=self._on_defragmented,
         )
+        self._moves = moves_of(backend, self._background, self._answers)
+        self._next_budget = 0.0
         self._long = LongEntry(
-            applier, EntryMark(config.runtime_dir), keys, config.request_timeout_seconds()
+            applier,
+            EntryMark(config.memory_dir or config.runtime_dir),
+            keys,
+            config.request_timeout_seconds(),
         )
         #: Messages that came during a pause and must wait for the end of its transaction.
         self._deferred: list[tuple[Address, Message]] = []
@@ -346,6 +358,8 @@ class ApplyActor(Actor):
         if self._standby.is_active:
             self._standby.advance(now)
         self._background.advance(now)
+        if self._moves is not None and now >= self._next_budget:
+            self._next_budget = self._moves.check(now)
         if self._encryption is not None:
             self._encrypt(self._encryption, now)
         if now >= self._duties.propose_at:
@@ -427,13 +441,13 @@ class ApplyActor(Actor):
         structlog.get_logger().info(
             "restarts from a snapshot", applied=applied, snapshot=snapshot.index
         )
-        directory = Path(self._config.store_dir())
+        directory = home_of(self._config)
         lmdb_trust.demand_checkpoint(directory, snapshot.index, self._files)
         self._end_for_restart()
 
     def _note_dead_reader(self) -> None:
         """Free the pages that it kept; rebuild the store if it died of what the store holds."""
-        if lmdb_trust.is_distrusted(Path(self._config.store_dir()), self._files):
+        if lmdb_trust.is_distrusted(home_of(self._config), self._files):
             self._end_for_restart()
         else:
             self._backend.reader_check()
@@ -582,6 +596,8 @@ class ApplyActor(Actor):
 
     def _on_defragmented(self, failure: str) -> None:
         self._answers.defragmented(failure)
+        if self._moves is not None:
+            self._moves.file_ended(failure, self.clock.now())
         if self._conversion is not None:
             self._conversion.file_ended(failure, self.clock.now())
         if self._encryption is not None:
@@ -597,7 +613,7 @@ class ApplyActor(Actor):
             return
         while self._entries:
             self._apply(now)
-        directory = Path(self._config.store_dir())
+        directory = home_of(self._config)
         try:
             self._backend.sync()
         except lmdb.Error:
@@ -643,5 +659,6 @@ class ApplyActor(Actor):
             ("requests", str(self._metrics.requests)),
             ("revision", str(state.current_revision)),
             *self._standby.facts(),
+            ("store", "memory" if self._moves is not None and self._moves.is_in_memory else "disk"),
             ("transactions", str(self._metrics.batches)),
         )

@@ -179,8 +179,8 @@ class SnapshotActor(Actor):
             write_bytes_per_second=config.snapshot.write_bytes_per_second,
             send=self.mailbox.send,
         )
-        self._replaced = ReplacedStores(Path(config.store_dir()), self._removals)
-        self._sweep = Sweep(Path(config.store_dir()) / TABLES_NAME)
+        self._replaced = ReplacedStores(Path(config.disk_store_dir()), self._removals)
+        self._sweep = Sweep(Path(config.disk_store_dir()) / TABLES_NAME)
         self._scrubber = Scrubber(
             config, files, clock=clock, report=self.report_damage, is_on=is_scrubbing
         )

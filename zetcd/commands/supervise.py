@@ -52,6 +52,7 @@ from zetcd.runtime.files.stamps import (
     stamp_stop,
 )
 from zetcd.runtime.listening import check_listen_urls
+from zetcd.runtime.lmdb.memory_directory import save_store, with_memory_directory
 from zetcd.runtime.mailbox import Address
 from zetcd.runtime.native_keys import native_keys
 from zetcd.runtime.peers.tunnel import with_tunnel
@@ -231,7 +232,10 @@ def _supervise(
             data.close()
             return Ending(ExitCode.OK, next(iter(arrived(signals)), None))
         known = replace(known, start_id=secrets.randbits(64))
-        return _run(known, program, data, signals=signals, began=began, notify_socket=notify_socket)
+        with with_memory_directory(known) as placed:
+            return _run(
+                placed, program, data, signals=signals, began=began, notify_socket=notify_socket
+            )
 
 
 def _parts(config: Config) -> Parts:
@@ -282,6 +286,7 @@ def _run(
     )
     telemetry.configure(config, actor="supervisor-0")
     context: zmq.Context[zmq.Socket[bytes]] | None = None
+    ending: Ending | None = None
     try:
         context = zmq.Context(io_threads=1)
         supervisor = Supervisor(
@@ -294,11 +299,15 @@ def _run(
             began=began,
             notify_socket=notify_socket,
         )
-        return Ending(supervisor.run(), supervisor.stop_signal)
+        ending = Ending(supervisor.run(), supervisor.stop_signal)
+        return ending
     finally:
         spawner.close()
         if context is not None:
             context.destroy(linger=0)
         remove_runtime_dir(Path(config.runtime_dir))
+        if ending is not None:
+            # After an exception, apply may still be writing.
+            save_store(config)
         stamp_stop(_parts(config))
         data.close()

@@ -95,6 +95,17 @@ def _check_founding_until(config: Config) -> Iterator[Problem]:
         )
 
 
+def _check_store_location(config: Config) -> Iterator[Problem]:
+    text = config.apply.store_location
+    if text not in ("auto", "disk") and not (text.startswith("/") and text.isprintable()):
+        yield Problem(
+            "apply.store-location",
+            shown(text),
+            "is not a place for the store",
+            'write "auto", "disk", or the absolute path of a directory on a tmpfs',
+        )
+
+
 def _check_timings(config: Config) -> Iterator[Problem]:
     heartbeat, election = config.heartbeat_interval, config.election_timeout
     if election < 5 * heartbeat:
@@ -392,6 +403,7 @@ _CHECKS: Final[tuple[Callable[[Config], Iterable[Problem]], ...]] = (
     _check_names,
     _check_timings,
     _check_founding_until,
+    _check_store_location,
     _check_unencrypted,
     _check_urls,
     _check_ports,

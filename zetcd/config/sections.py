@@ -91,6 +91,10 @@ class WalConfig:
 class ApplyConfig:
     """``[apply]``: the state machine and the lessor."""
 
+    #: Where the store is while the member runs. With ``auto`` it is in memory while it fits, so that a slow disk
+    #: delays no call: in systemd's runtime directory, or else in ``/dev/shm``. The absolute path of a directory on a
+    #: tmpfs does the same there. With ``disk`` it is always in the data directory.
+    store_location: str = setting("auto")
     #: Log entries executed in one LMDB transaction.
     batch_entries_max: int = setting(256, "entries", low=1, high=10_000)
     #: Address space of the store, in addition to eight times the quota. The sum is at least 256 GiB.

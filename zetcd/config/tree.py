@@ -268,6 +268,8 @@ class Config:
     identity: MemberIdentity | None = None
     #: Random number of this start of the node, the same for all its processes; 0 = it has not started.
     start_id: int = 0
+    #: The private directory of the running node on a tmpfs; empty = it has none.
+    memory_dir: str = ""
     #: The way to other members with TLS, once the node runs; None = it has none.
     peer_tunnel: PeerTunnel | None = field(default=None, repr=False)
 
@@ -333,7 +335,11 @@ class Config:
         return max(0, self.election_ticks() - grace)
 
     def store_dir(self) -> str:
-        """Return the directory of the LMDB file, which apply writes and others read."""
+        """Return the directory in which processes open the LMDB file, which apply writes and others read."""
+        return f"{self.memory_dir or self.data_dir}/db"
+
+    def disk_store_dir(self) -> str:
+        """Return the directory of the LMDB file while the member is stopped, or its store does not fit in memory."""
         return f"{self.data_dir}/db"
 
     def snapshot_dir(self) -> str:

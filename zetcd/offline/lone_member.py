@@ -98,6 +98,7 @@ def make_lone(paths: MemberPaths, bump: int = BUMP_REVISION) -> LoneMember:
     with as_owner_of(_segment(paths)):
         data = DataDirectory.open(paths.data_dir)
     with closing(data), closing(whole_log(paths)) as log:
+        paths.save_store()
         end, members = _end(paths, log)
         member_id = log.member_id
         if end.conf == ConfState((member_id,)):

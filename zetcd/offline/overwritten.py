@@ -39,8 +39,8 @@ def return_to_copy(paths: MemberPaths) -> None:
         WalCorruption: not even the beginning of the log is whole.
         OSError: the disk failed.
     """
-    if paths.store_dir.is_dir():
-        lmdb_trust.distrust(paths.store_dir)
+    if paths.disk_store_dir.is_dir():
+        lmdb_trust.distrust(paths.disk_store_dir)
     end = _end_before_damage(paths.wal_dir)
     aside = "" if end is None else _cut(paths.wal_dir, *end)
     with closing(whole_log(paths)) as log:

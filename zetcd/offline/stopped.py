@@ -95,6 +95,7 @@ def defragment(paths: MemberPaths) -> tuple[int, int]:
     if not (paths.store_dir / "data.mdb").exists() and not holds_log(str(paths.wal_dir)):
         raise no_log(paths)
     with held_still(paths):
+        paths.save_store()
         if not lmdb_trust.is_trusted(paths.store_dir, lmdb_trust.witness(paths.store_dir)):
             raise DataDirMismatch(
                 f"the store in {paths.store_dir} is gone, or was not closed before the machine stopped: the next "

@@ -33,6 +33,7 @@ from zetcd.runtime.files.damaged_files import (
     set_log_aside,
 )
 from zetcd.runtime.files.durable import OSFileSystem
+from zetcd.runtime.lmdb.places import Places, home_of
 from zetcd.snapshot.checkpoint_format import PARTIAL_SUFFIX
 from zetcd.supervision.repair_policy import Found, Ledger, RepairPolicy, Seen
 from zetcd.telemetry import log as telemetry
@@ -126,7 +127,7 @@ class Repairs:
 
     def has_loaded_more(self) -> bool:
         """Return whether apply has put more of a checkpoint into its new store since the last call."""
-        path, before = Path(self._config.store_dir(), TABLES_NAME + PARTIAL_SUFFIX), self._loaded_at
+        path, before = Path(home_of(self._config), TABLES_NAME + PARTIAL_SUFFIX), self._loaded_at
         with suppress(OSError):
             self._loaded_at = path.stat().st_mtime_ns
         return self._loaded_at != before
@@ -186,7 +187,7 @@ class Repairs:
         has_others = self.policy.has_others
         # The only voter's checkpoints may turn out to be damaged, too.
         if found.is_certain or not has_others:
-            self._move(config.store_dir(), [TABLES_NAME], target)
+            self._keep_store(target)
         with suppress(OSError):
             # A mere crash must not keep the only voter from rebuilding its store.
             if (has_others or not found.is_certain) and not has_room_beside(Path(target)):
@@ -194,6 +195,16 @@ class Repairs:
         if self.policy.suspects_pages(found, time.time()):
             # They are kept whatever the room: it is not known yet that another member has better ones.
             self._move(config.snapshot_dir(), self._checkpoints_of_pages(), target)
+
+    def _keep_store(self, target: str) -> None:
+        """Set the store's file aside on the disk; no apply runs."""
+        places = Places.of(self._config)
+        try:
+            if places is not None and places.is_in_memory() and places.is_tied():
+                places.save()
+        except OSError as error:
+            self._log.warning("cannot keep a damaged file", file=TABLES_NAME, error=str(error))
+        self._move(self._config.disk_store_dir(), [TABLES_NAME], target)
 
     def _move(self, directory: str, names: list[str], target: str) -> None:
         """Set files aside that may be gone; remove those that cannot be moved, as on another disk."""

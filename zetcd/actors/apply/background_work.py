@@ -157,6 +157,12 @@ class BackgroundWork:
         except OSError as error:
             self._end_defragmentation(str(error))
 
+    def abort_defragmentation(self) -> None:
+        """End a defragmentation that the store has cancelled, without waiting for its next slice."""
+        failure = self._backend.defragment_step(1)
+        assert failure
+        self._end_defragmentation(failure)
+
     def _compact(self, pace: Pace, now: float) -> None:
         """Remove a slice of old history."""
         self._compaction_began = min(self._compaction_began, now)

@@ -13,11 +13,11 @@ from zetcd.scalars import Index
 
 
 class EntryMark:
-    """The file in a node's runtime directory."""
+    """The file in a node's memory directory, or else its runtime directory."""
 
-    def __init__(self, runtime_dir: str) -> None:
+    def __init__(self, directory: str) -> None:
         """Touch nothing yet."""
-        self._path = Path(runtime_dir) / "apply-entry"
+        self._path = Path(directory) / "apply-entry"
 
     def read(self) -> Index:
         """Return the marked index; 0 = none."""

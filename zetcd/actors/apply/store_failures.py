@@ -18,12 +18,14 @@ from zetcd.messages.codec import DECODE_ERRORS, decoder_of, encode
 from zetcd.messages.damage import DamageFound, Part
 from zetcd.runtime.lmdb import trust as lmdb_trust
 from zetcd.runtime.lmdb.failures import disk_failure, is_damage
+from zetcd.runtime.lmdb.placement import note_refusal
+from zetcd.runtime.lmdb.places import home_of
 
 
 def store_failed(config: Config, error: lmdb.Error) -> ExitCode:
     """Log why an actor cannot continue with its store, and return the exit code of its process."""
     log = structlog.get_logger()
-    failure = disk_failure(error, Path(config.store_dir()) / "data.mdb")
+    failure = disk_failure(error, home_of(config) / "data.mdb")
     if failure is not None:
         log.error("actor stopped", error=failure.text, detail=str(failure))
         return failure.exit_code
@@ -31,6 +33,14 @@ def store_failed(config: Config, error: lmdb.Error) -> ExitCode:
     if is_damage(error):
         leave_report(config, DamageFound(Part.STORE, str(error)))
     return ExitCode.FAILED
+
+
+def retries_on_disk(config: Config, code: int) -> bool:
+    """Return whether apply starts again with its store on the disk, since ``code`` may mean a full tmpfs."""
+    if code != ExitCode.DISK or not note_refusal(config):
+        return False
+    structlog.get_logger().warning("the store in memory could not be written: it moves to the disk")
+    return True
 
 
 def leave_report(config: Config, damage: DamageFound) -> None:
@@ -57,7 +67,7 @@ def _report_path(config: Config, pid: int) -> Path:
 def distrust_store(config: Config) -> None:
     """Let the next apply rebuild the store from checkpoint and log."""
     try:
-        lmdb_trust.distrust(Path(config.store_dir()))
+        lmdb_trust.distrust(home_of(config))
     except FileNotFoundError:
         # It was removed: there is nothing left to distrust.
         return

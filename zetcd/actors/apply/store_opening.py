@@ -13,6 +13,7 @@ the process ended: the missing entries come from the leader, and those applied a
 from __future__ import annotations
 
 from collections.abc import Callable
+from contextlib import suppress
 from dataclasses import dataclass, field
 from pathlib import Path
 from typing import Protocol, TypeVar
@@ -33,6 +34,8 @@ from zetcd.runtime.files.history_file import read_history
 from zetcd.runtime.lmdb import trust as lmdb_trust
 from zetcd.runtime.lmdb.backend import LmdbBackend
 from zetcd.runtime.lmdb.checkpoint import store_maker
+from zetcd.runtime.lmdb.placement import MemoryPlacement, placement_of
+from zetcd.runtime.lmdb.places import home_of
 from zetcd.scalars import Index
 from zetcd.snapshot.checkpoint_format import CheckpointName
 
@@ -66,15 +69,18 @@ def open_store(
         MissingEncryptionKey: ``keys`` do not decrypt it, or what it would be made from again.
         lmdb.Error: LMDB could not open the file.
     """
+    files, placement = OSFileSystem(), placement_of(config)
+    files.make_directory(config.disk_store_dir())
+    if isinstance(placement, MemoryPlacement):
+        placement.settle(lambda: _rebuilt_bytes(config, files))
+    home = home_of(config)
 
-    def open_tables(directory: Path) -> LmdbBackend:
-        return LmdbBackend(directory, map_bytes=config.map_bytes(), keys=keys)
+    def open_tables(_home: Path) -> LmdbBackend:
+        placement.prepare_opening()
+        return LmdbBackend(Path(config.store_dir()), map_bytes=config.map_bytes(), keys=keys)
 
-    files = OSFileSystem()
-    files.make_directory(config.store_dir())
-    here = lmdb_trust.witness(Path(config.store_dir()))
-    backend = open_tables_of(config, files, here, open_tables, shortfall)
-    lmdb_trust.add_sentinel(Path(config.store_dir()))
+    backend = open_tables_of(config, files, lmdb_trust.witness(home), open_tables, shortfall)
+    lmdb_trust.add_sentinel(home)
     names = CheckpointFiles(files, config.snapshot_dir(), config.cluster_id()).names()
     if error := missing_for_rebuild(backend, keys or NO_KEYS, names[-1].index if names else 0):
         backend.close()
@@ -88,6 +94,15 @@ def open_store(
     return backend
 
 
+def _rebuilt_bytes(config: Config, filesystem: FileSystem) -> int:
+    """Return about how large a store is that is made of the newest readable checkpoint."""
+    files = CheckpointFiles(filesystem, config.snapshot_dir(), config.cluster_id())
+    for name in reversed(files.names()):
+        with suppress(CorruptCheckpoint, DataDirMismatch, FileNotFoundError):
+            return files.info(name).store_bytes
+    return 0
+
+
 def open_tables_of(
     config: Config,
     files: FileSystem,
@@ -99,7 +114,7 @@ def open_tables_of(
 ) -> _Tables:
     """Bring the store's file into the state that may be believed, and open it with ``open_tables``."""
     found = shortfall or Shortfall()
-    directory = Path(config.store_dir())
+    directory = home_of(config)
     restored: list[CheckpointName] = []
 
     def restore(target: Path, least_index: Index) -> None:
@@ -122,6 +137,7 @@ def open_tables_of(
     structlog.get_logger().info(
         "store opened",
         is_trusted=is_trusted,
+        directory=str(directory),
         checkpoint=str(restored[0]) if restored else "",
     )
     return backend

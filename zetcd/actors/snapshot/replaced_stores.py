@@ -13,7 +13,7 @@ from typing import Final
 
 from zetcd.runtime.files.checkpoints import TABLES_NAME
 from zetcd.runtime.files.durable import FileSystem
-from zetcd.runtime.lmdb.defragmentation import replaced_stores
+from zetcd.runtime.lmdb.placement import replaced_stores
 
 #: Readers are told at once and need some milliseconds. One that needs longer keeps what it has open.
 _PAUSE_SECONDS: Final = 1.0

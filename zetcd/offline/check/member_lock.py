@@ -8,6 +8,7 @@ from __future__ import annotations
 
 import fcntl
 import os
+import shutil
 from collections.abc import Iterator
 from contextlib import ExitStack, contextmanager
 from pathlib import Path
@@ -16,8 +17,10 @@ from typing import NamedTuple
 from zetcd.config import Config
 from zetcd.config.loading import holds_log
 from zetcd.errors import DataDirMismatch
+from zetcd.offline.owner import as_owner_of
 from zetcd.runtime.files.log_storage import LOCK_NAME
 from zetcd.runtime.files.stamps import Parts, refuse_mixed_parts
+from zetcd.runtime.lmdb.places import Places
 
 
 class MemberPaths(NamedTuple):
@@ -25,8 +28,21 @@ class MemberPaths(NamedTuple):
 
     data_dir: Path
     wal_dir: Path
-    store_dir: Path
+    disk_store_dir: Path
     checkpoint_dir: Path
+
+    @property
+    def store_dir(self) -> Path:
+        """Where the store is: on the disk, or still in memory after a kill."""
+        left = Places.left_by_kill(self.disk_store_dir, self.wal_dir)
+        return self.disk_store_dir if left is None else left.memory
+
+    def save_store(self) -> None:
+        """Move a store that a kill has left in memory to the disk, before a tool changes the member's files."""
+        if (left := Places.left_by_kill(self.disk_store_dir, self.wal_dir)) is not None:
+            with as_owner_of(left.memory_dir):
+                left.save()
+                shutil.rmtree(left.memory_dir, ignore_errors=True)
 
     def refuse_mixed(self) -> None:
         """Raise `DataDirMismatch` if a stamp shows that the log and the other directories do not belong together."""
@@ -39,7 +55,10 @@ class MemberPaths(NamedTuple):
         """Return the directories that a configuration names."""
         data_dir = Path(config.data_dir)
         return cls(
-            data_dir, Path(config.wal_dir), Path(config.store_dir()), data_dir / "member" / "snap"
+            data_dir,
+            Path(config.wal_dir),
+            Path(config.disk_store_dir()),
+            data_dir / "member" / "snap",
         )
 
     @classmethod

@@ -7,7 +7,7 @@ writer continues; whatever it changes in what is copied already is changed in th
                   copied: mirrored   not yet: will be copied as it is then
 
 So the copy needs no pinned transaction, no journal and no catching up: when the last pair is copied, both
-files hold the same. Then the directories change places:
+files hold the same. Then the directories change places (`placement`, which may also move the store this way):
 
     db → db.replaced-<n>    db.defragmented-<n> → db    each reader reopens the store
 
@@ -43,6 +43,7 @@ from zetcd.runtime.lmdb.backend import (
 )
 from zetcd.runtime.lmdb.encoded_table import encoded
 from zetcd.runtime.lmdb.failures import damage
+from zetcd.runtime.lmdb.placement import Placement
 from zetcd.runtime.lmdb.table import LmdbWriteTable, Pair
 from zetcd.runtime.processes.process import trim_heap
 
@@ -50,9 +51,6 @@ from zetcd.runtime.processes.process import trim_heap
 #: A caller that serves others meanwhile asks for fewer pairs.
 SLICE_PAIRS_MAX: Final = 2_000
 SLICE_BYTES_MAX: Final = 256 * 1024
-#: What stands between the name of the store's directory and a number, for the copy and for the old one.
-_COPY_INFIX: Final = ".defragmented-"
-_OLD_INFIX: Final = ".replaced-"
 
 
 class Defragmentation:
@@ -195,15 +193,6 @@ def _room_beside(directory: Path) -> int:
     return room_for_copies(os.statvfs(directory.parent))
 
 
-def replaced_stores(directory: Path) -> list[Path]:
-    """Return what the store in ``directory`` was in before it was defragmented; nobody needs it any more."""
-    return _beside(directory, _OLD_INFIX)
-
-
-def _beside(directory: Path, infix: str) -> list[Path]:
-    return sorted(directory.parent.glob(f"{directory.name}{infix}*"))
-
-
 class _MirroredTable(LmdbWriteTable):
     """A table of the store whose changes are made in the copy too."""
 
@@ -324,6 +313,7 @@ class DefragmentableStore:
         *,
         slice_pairs_max: int = SLICE_PAIRS_MAX,
         removes_old: bool = True,
+        placement: Placement | None = None,
     ) -> None:
         """Take over ``backend``, which is open in ``directory``; remove what a crash has left.
 
@@ -334,6 +324,7 @@ class DefragmentableStore:
             slice_pairs_max: Pairs that `defragment_step` copies, unless it is told otherwise.
             removes_old: Remove a file that was replaced. False: another process does (`replaced_stores`), because
                 the disk takes long to give up a large file.
+            placement: Says where copies are made; None = beside ``directory``.
         """
         self._backend = backend
         self._observe_commit: Callable[[float], None] | None = None
@@ -341,12 +332,11 @@ class DefragmentableStore:
         self._map_bytes = map_bytes
         self._slice_pairs_max = slice_pairs_max
         self._removes_old = removes_old
-        self._copies_count = 0
+        self.placement = placement or Placement(directory)
         #: The next defragmentation converts the store to this; None = it keeps the format.
         self.next_has_checksums: bool | None = None
         self._defragmentation: Defragmentation | None = None
-        for left in (*_beside(directory, _COPY_INFIX), *replaced_stores(directory)):
-            shutil.rmtree(left)
+        self.placement.remove_leftovers()
 
     def observe_commits(self, observe: Callable[[float], None]) -> None:
         """Have ``observe`` told how many seconds each commit takes."""
@@ -412,8 +402,7 @@ class DefragmentableStore:
             OSError: there is no room for it.
         """
         assert self._defragmentation is None
-        self._copies_count += 1
-        copy = self._path(_COPY_INFIX)
+        copy = self.placement.copy_directory(self._backend.size().used_bytes)
         has_checksums, self.next_has_checksums = self.next_has_checksums, None
         try:
             self._defragmentation = Defragmentation(
@@ -444,33 +433,35 @@ class DefragmentableStore:
         if not running.is_complete:
             return None
         try:
-            self._switch(running)
+            lmdb_trust.mark_open(running.directory)
+            old = self.placement.exchange(running.directory)
         except OSError as error:
             self._give_up(running)
             return str(error)
+        self._switch(running, old)
         return ""
 
-    def _switch(self, done: Defragmentation) -> None:
-        """Let the directories change places; no transaction is open."""
-        lmdb_trust.mark_open(done.directory)
-        old = self._path(_OLD_INFIX)
-        self._directory.rename(old)
-        try:
-            done.directory.rename(self._directory)
-        except OSError:
-            old.rename(self._directory)
-            raise
+    def reopen_after(self, move: Callable[[], None]) -> None:
+        """Close the store while ``move`` replaces its file; no transaction is open, and no copy is being made."""
+        assert self._defragmentation is None
+        self._backend.close()
+        move()
+        self._open()
+
+    def _switch(self, done: Defragmentation, old: Path | None) -> None:
+        """Continue in the copy, which has taken the store's place; no transaction is open."""
         self._defragmentation = None
         self._backend.close()
         # Reopened, because two maps at once may have had less address space than one.
         done.copy.close()
         self._open()
-        if self._removes_old:
+        if self._removes_old and old is not None:
             # Readers keep what they have open until they are told.
             shutil.rmtree(old, ignore_errors=True)
 
     def _open(self) -> None:
         """Open the store in place of the backend that was closed."""
+        self.placement.prepare_opening()
         self._backend = LmdbBackend(
             self._directory, map_bytes=self._map_bytes, keys=self._backend.keys, has_values=False
         )
@@ -481,7 +472,3 @@ class DefragmentableStore:
         self._defragmentation = None
         running.copy.close()
         shutil.rmtree(running.directory, ignore_errors=True)
-
-    def _path(self, infix: str) -> Path:
-        name = f"{self._directory.name}{infix}{os.getpid()}-{self._copies_count}"
-        return self._directory.with_name(name)

@@ -10,6 +10,7 @@ who may believe it:
                  if what is still to be written reaches the disk
     "restore <index>"   nobody may: it is damaged, or lacks what the log no longer holds. It must be
                  rebuilt from a checkpoint at that index or above
+    "memory <directory>"   there is no file to believe: the store is in memory (`zetcd.runtime.lmdb.places`)
     missing      nobody vouches for it
 
 The marker is durable before the first page may change, and after the last page of a restored
@@ -26,6 +27,7 @@ import os
 from collections.abc import Callable
 from pathlib import Path
 from typing import Final
+from urllib.parse import quote, unquote
 
 from zetcd.runtime.files.durable import FileSystem, OSFileSystem
 from zetcd.scalars import Index
@@ -35,12 +37,13 @@ _TABLES: Final = "data.mdb"
 _SENTINEL: Final = "sentinel"
 _CLEAN: Final = "clean"
 _RESTORE: Final = "restore"
+_MEMORY: Final = "memory"
 #: Names of markers that are being written: by apply, and by any process that has seen damage meanwhile.
 _DRAFT: Final = f"{_MARKER}.new"
 _DISTRUST_DRAFT: Final = f"{_MARKER}.distrust"
 _BOOT_ID_FILE: Final = "/proc/sys/kernel/random/boot_id"
 #: More than any marker has.
-_MARKER_BYTES_MAX: Final = 256
+_MARKER_BYTES_MAX: Final = 16_384
 _OS_FILES: Final = OSFileSystem()
 _LIBC: Final = ctypes.CDLL(None)
 #: `statx`: the directory that relative paths begin in, the field asked for, bytes of the answer and its fields.
@@ -49,6 +52,9 @@ _STATX_MNT_ID_UNIQUE: Final = 0x4000
 _STATX_BYTES: Final = 256
 _STATX_MASK: Final = slice(0, 4)
 _STATX_MNT_ID: Final = slice(144, 152)
+#: `statfs`: more than the bytes of its answer, and the first field for a tmpfs.
+_STATFS_BYTES: Final = 256
+_TMPFS_MAGIC: Final = 0x01021994
 
 
 def witness(directory: Path) -> str:
@@ -67,6 +73,38 @@ def witness(directory: Path) -> str:
         return f"{place} {(directory / _SENTINEL).stat().st_ctime_ns}"
     except FileNotFoundError:
         return place
+
+
+def identity(directory: Path) -> str:
+    """Return a text that changes when ``directory`` is replaced or copied over; empty without a sentinel."""
+    try:
+        found = (directory / _SENTINEL).stat()
+    except FileNotFoundError:
+        return ""
+    return f"{found.st_dev} {found.st_ino} {found.st_ctime_ns}"
+
+
+def make_sentinel(directory: Path) -> None:
+    """Give a directory an `identity`, unless it has one."""
+    if not (directory / _SENTINEL).exists():
+        (directory / _SENTINEL).touch(0o600)
+
+
+def mark_in_memory(directory: Path, memory_dir: Path) -> None:
+    """Note that the store is below ``memory_dir``, so that no release believes a file in ``directory``; durable."""
+    _write(directory, f"{_MEMORY} {quote(str(memory_dir))}", _OS_FILES)
+
+
+def memory_dir_of(directory: Path) -> Path | None:
+    """Return the directory that `mark_in_memory` has noted, unless another user has made one of that name."""
+    kind, _, name = (_read(directory, _OS_FILES) or "").partition(" ")
+    if kind != _MEMORY:
+        return None
+    found = Path(unquote(name))
+    try:
+        return found if found.lstat().st_uid == (directory / _MARKER).stat().st_uid else None
+    except (OSError, ValueError):
+        return None
 
 
 def add_sentinel(directory: Path) -> None:
@@ -95,7 +133,7 @@ def open_directory(
         Whether what was in it may be believed; if not, it has been discarded, and the log must be
         replayed from the restored checkpoint on, or from its beginning.
     """
-    trusted = is_trusted(directory, here, files) and _is_on_disk(directory, files)
+    trusted = is_usable(directory, here, files)
     if not trusted:
         index = required_index(directory, files)
         # Everything but the marker: what it demands must outlive a crash before it is met.
@@ -134,6 +172,11 @@ def required_index(directory: Path, files: FileSystem = _OS_FILES) -> Index:
 def is_trusted(directory: Path, here: str, files: FileSystem = _OS_FILES) -> bool:
     """Return whether what is in ``directory`` may be believed by who finds ``here``; changes nothing."""
     return _read(directory, files) in (_CLEAN, here)
+
+
+def is_usable(directory: Path, here: str, files: FileSystem = _OS_FILES) -> bool:
+    """Return whether the file is trusted, is there, and can be synced."""
+    return is_trusted(directory, here, files) and _is_on_disk(directory, files)
 
 
 def mark_clean(directory: Path, files: FileSystem = _OS_FILES) -> None:
@@ -211,7 +254,18 @@ def mount_of(path: Path) -> str:
     Device, inode and the mount's number are the same again when a file system is unmounted and mounted once more.
     What was written in between, and never synced, is lost all the same.
     """
+    if is_tmpfs(path):
+        # Its files do not outlive it, and a restarted container mounts the same one anew.
+        return f"tmpfs-{os.statvfs(path).f_fsid}"
     return _file_system(path) or _unique_mount(path) or f"unknown-{os.urandom(8).hex()}"
+
+
+def is_tmpfs(path: Path) -> bool:
+    """Return whether ``path`` exists on a tmpfs."""
+    answer = ctypes.create_string_buffer(_STATFS_BYTES)
+    if _LIBC.statfs(os.fsencode(path), answer):
+        return False
+    return ctypes.c_long.from_buffer(answer).value == _TMPFS_MAGIC
 
 
 def _file_system(path: Path) -> str:

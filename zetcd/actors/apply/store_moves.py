@@ -1,0 +1,102 @@
+"""Watches the budget of a store in memory, and moves the store to the disk when it no longer fits.
+
+The move is a defragmentation, so the member serves meanwhile. Only if memory runs out faster than that copies,
+apply stops executing entries and copies the file in one step.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Callable
+from typing import Final
+
+import structlog
+
+from zetcd.actors.apply.answers import Answers
+from zetcd.actors.apply.background_work import BackgroundWork, Store
+from zetcd.runtime.lmdb.defragmentation import DefragmentableStore
+from zetcd.runtime.lmdb.placement import MemoryPlacement
+
+#: The budget is read this often while apply has work, and with each report otherwise.
+_CHECK_SECONDS: Final = 0.2
+#: The pause after a move that failed, usually because the disk is full.
+_RETRY_SECONDS: Final = 10.0
+
+
+def moves_of(store: Store, background: BackgroundWork, answers: Answers) -> StoreMoves | None:
+    """Return what moves a store; None if the member has no memory directory."""
+    if isinstance(store, DefragmentableStore) and isinstance(store.placement, MemoryPlacement):
+        return StoreMoves(store, store.placement, background, lambda: answers.defragmented(""))
+    return None
+
+
+class StoreMoves:
+    """Keeps one store within its budget."""
+
+    def __init__(
+        self,
+        store: DefragmentableStore,
+        placement: MemoryPlacement,
+        background: BackgroundWork,
+        on_replaced: Callable[[], None],
+    ) -> None:
+        """Start where the store is; ``on_replaced`` tells the readers of a move in one step."""
+        self._store = store
+        self._placement = placement
+        self._background = background
+        self._on_replaced = on_replaced
+        self.is_in_memory = placement.places.is_in_memory()
+        self.budget = placement.budget(placement.held_bytes())
+        self._next_copy = 0.0
+        #: The store has just left memory, perhaps only because it did not fit twice.
+        self._may_return = False
+        self._log: structlog.stdlib.BoundLogger = structlog.get_logger()
+
+    def check(self, now: float) -> float:
+        """Begin a move if one is due, between two transactions; return when to check again."""
+        held = self._placement.held_bytes()
+        self.budget = self._placement.budget(held)
+        if held > self.budget.hard_bytes:
+            self._leave_at_once(held)
+        elif self._store.is_defragmenting:
+            if held > self.budget.soft_bytes:
+                self._background.copy_pace.hurry_from(now)
+        elif held > self.budget.soft_bytes and now >= self._next_copy:
+            self._log.info(
+                "the store exceeds its memory budget", bytes=held, budget=self.budget.soft_bytes
+            )
+            self._background.begin_defragmentation()
+        elif self._may_return:
+            self._may_return = False
+            if self._placement.admits_copy(self._store.size().used_bytes):
+                self._background.begin_defragmentation()
+        return now + _CHECK_SECONDS
+
+    def file_ended(self, failure: str, now: float) -> None:
+        """Note that a copy has taken the store's place, or why not."""
+        if failure:
+            self._next_copy = now + _RETRY_SECONDS
+        else:
+            self._may_return = self._has_moved() and not self.is_in_memory
+
+    def _leave_at_once(self, held: int) -> None:
+        if self._store.is_defragmenting:
+            self._store.cancel_defragmentation("memory is short")
+            self._background.abort_defragmentation()
+        if not self._placement.places.is_in_memory():
+            return
+        self._log.warning(
+            "memory is short: writes wait while the store moves to the disk",
+            bytes=held,
+            budget=self.budget.soft_bytes,
+        )
+        self._store.reopen_after(self._placement.move_to_disk)
+        self._on_replaced()
+        self._has_moved()
+
+    def _has_moved(self) -> bool:
+        was_in_memory, self.is_in_memory = self.is_in_memory, self._placement.places.is_in_memory()
+        if was_in_memory and not self.is_in_memory:
+            self._log.warning("the store has moved to the disk: a slow disk now delays calls")
+        elif self.is_in_memory and not was_in_memory:
+            self._log.info("the store has moved into memory")
+        return was_in_memory != self.is_in_memory

@@ -1,0 +1,37 @@
+"""Decides how much memory a store may take; pure.
+
+The kernel cannot reclaim a store on a tmpfs. So the store gets only a share of what is free now, and that share
+shrinks when the member's processes, or other members under the same limit, need more.
+"""
+
+from __future__ import annotations
+
+from typing import NamedTuple
+
+from zetcd.config import Config
+
+
+class Budget(NamedTuple):
+    """The two limits of a store in memory."""
+
+    #: A larger store moves to the disk in slices, while it serves.
+    soft_bytes: int
+    #: If the store and its copy are larger, writes wait until the store is on the disk.
+    hard_bytes: int
+
+    def admits_copy(self, copy_bytes: int, held_bytes: int) -> bool:
+        """Return whether a copy fits beside ``held_bytes``, with room for it to grow by a third."""
+        wanted = copy_bytes * 4 // 3
+        return wanted < self.soft_bytes and held_bytes + wanted < self.hard_bytes
+
+
+def reserve_bytes(config: Config) -> int:
+    """Return the memory that is set aside for raft's backlog and for responses."""
+    backlog = config.raft.unstable_bytes_max + config.raft.log_tail_bytes_max
+    return backlog + config.gateway.read_memory_bytes_max
+
+
+def budget_of(*, free_bytes: int, reserved_bytes: int, tmpfs_bytes: int) -> Budget:
+    """Return the budget; ``free_bytes`` of memory and ``tmpfs_bytes`` would be free without the store."""
+    spare = max(0, free_bytes - reserved_bytes)
+    return Budget(min(spare // 3, tmpfs_bytes // 2), min(spare // 2, tmpfs_bytes * 3 // 4))

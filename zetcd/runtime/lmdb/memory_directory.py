@@ -1,0 +1,156 @@
+"""Gives a member a private directory on a tmpfs, saves its store when it stops, and removes orphans.
+
+    <tmpfs>/zetcd-store-<random>/     locked (flock) by the supervisor and everything it forked
+        owner                         a link to the directory ``db`` on the disk
+        db/, tie                      see `zetcd.runtime.lmdb.places`
+
+The supervisor calls this before its first actor starts, and after its last one has ended.
+"""
+
+from __future__ import annotations
+
+import fcntl
+import os
+import shutil
+import tempfile
+import time
+from collections.abc import Iterator, Sequence
+from contextlib import contextmanager, suppress
+from dataclasses import replace
+from pathlib import Path
+from typing import Final
+
+import structlog
+
+from zetcd.config import Config
+from zetcd.errors import ConfigError, Problem
+from zetcd.runtime.lmdb.places import Places
+from zetcd.runtime.lmdb.trust import is_tmpfs
+from zetcd.runtime.processes.memory import Memory
+
+_PREFIX: Final = "zetcd-store-"
+_OWNER_NAME: Final = "owner"
+_SHARED_MEMORY: Final = Path("/dev/shm")  # noqa: S108 - directories there are private, with random names
+#: Container runtimes mount a /dev/shm of this size if nobody has asked for one.
+_CONTAINER_DEFAULT_BYTES: Final = 64 * 1024 * 1024
+
+
+@contextmanager
+def with_memory_directory(config: Config) -> Iterator[Config]:
+    """Yield the configuration for the actors; call it with the data directory locked.
+
+    A store that `save_store` has not saved stays in memory for the next start.
+
+    Raises:
+        ConfigError: the setting names a directory that cannot be used.
+        OSError: a store had to leave a tmpfs that is no longer used, and the disk failed.
+    """
+    base, disk = _base_of(config), Path(config.disk_store_dir())
+    left = Places.left_by_kill(disk, Path(config.wal_dir))
+    if left is not None and left.memory_dir.parent != base:
+        left.save()
+        shutil.rmtree(left.memory_dir, ignore_errors=True)
+        left = None
+    bases = default_bases() if base is None else list(dict.fromkeys((base, *default_bases())))
+    remove_orphans(bases, abandoned=disk if left is None else None)
+    if base is None:
+        yield config
+        return
+    directory = left.memory_dir if left else Path(tempfile.mkdtemp(prefix=_PREFIX, dir=base))
+    with _locked(directory, fcntl.LOCK_EX):
+        (directory / _OWNER_NAME).unlink(missing_ok=True)
+        (directory / _OWNER_NAME).symlink_to(disk)
+        try:
+            yield replace(_without_unplanned_memory(config, base), memory_dir=str(directory))
+        finally:
+            if not Places(directory, disk, Path(config.wal_dir)).is_in_memory():
+                shutil.rmtree(directory, ignore_errors=True)
+
+
+def save_store(config: Config) -> None:
+    """Move the store of a member whose actors have ended to the disk, if the disk allows it."""
+    places, log = Places.of(config), structlog.get_logger()
+    if places is None or not places.is_in_memory():
+        return
+    try:
+        if not places.is_tied():
+            log.warning("the store is not saved: its directory was replaced", path=str(places.disk))
+            places.clear_memory()
+            return
+        began = time.monotonic()
+        log.info("saving the store", directory=str(places.disk))
+        places.save()
+        log.info("store saved", seconds=round(time.monotonic() - began, 2))
+    except OSError as error:
+        log.warning(
+            "the store was not saved: the next start finds it in memory, or rebuilds it",
+            directory=str(places.memory_dir),
+            error=str(error),
+        )
+
+
+def default_bases() -> list[Path]:
+    """Return the usable ones of systemd's runtime directory and /dev/shm, in this order."""
+    given = os.environ.get("RUNTIME_DIRECTORY", "").split(":")[0]
+    candidates = (Path(given), _SHARED_MEMORY)
+    return [each for each in candidates if each.is_absolute() and _is_usable(each)]
+
+
+def memory_directories(bases: Sequence[Path]) -> Iterator[tuple[Path, Path]]:
+    """Yield each memory directory of this user, and the directory on the disk that it was made for."""
+    for directory in sorted(each for base in bases for each in base.glob(f"{_PREFIX}*")):
+        try:
+            user, owner = directory.lstat().st_uid, (directory / _OWNER_NAME).readlink()
+        except OSError:
+            continue
+        if user == os.geteuid():
+            yield directory, owner
+
+
+def remove_orphans(bases: Sequence[Path] | None = None, *, abandoned: Path | None = None) -> None:
+    """Remove the memory directories that no process holds and no data directory refers to.
+
+    Args:
+        bases: Where to look; None = `default_bases`.
+        abandoned: Members below this directory will not need theirs either.
+    """
+    for directory, disk in memory_directories(default_bases() if bases is None else bases):
+        with suppress(OSError), _locked(directory, fcntl.LOCK_EX | fcntl.LOCK_NB):
+            is_abandoned = abandoned is not None and disk.is_relative_to(abandoned)
+            if is_abandoned or not Places(directory, disk, disk).is_tied():
+                shutil.rmtree(directory)
+
+
+def _base_of(config: Config) -> Path | None:
+    """Return the tmpfs for the member's directory; None if there is none, or the data is on one anyway."""
+    location = config.apply.store_location
+    if location in ("auto", "disk"):
+        return None if is_tmpfs(Path(config.data_dir)) else next(iter(default_bases()), None)
+    if not _is_usable(Path(location)):
+        why = f"is not a directory on a tmpfs that user {os.geteuid()} may write to"
+        mend = 'mount a tmpfs there, or write "auto" or "disk"'
+        raise ConfigError(problems=[Problem("apply.store-location", repr(location), why, mend)])
+    return Path(location)
+
+
+def _without_unplanned_memory(config: Config, base: Path) -> Config:
+    """Keep the store on the disk in a container that has neither a memory limit nor a volume for it."""
+    tmpfs = os.statvfs(base)
+    is_default = 0 < tmpfs.f_blocks * tmpfs.f_frsize <= _CONTAINER_DEFAULT_BYTES
+    if config.apply.store_location == "auto" and is_default and not Memory().is_limited():
+        return replace(config, apply=replace(config.apply, store_location="disk"))
+    return config
+
+
+def _is_usable(base: Path) -> bool:
+    return is_tmpfs(base) and base.is_dir() and os.access(base, os.W_OK | os.X_OK)
+
+
+@contextmanager
+def _locked(directory: Path, how: int) -> Iterator[None]:
+    descriptor = os.open(directory, os.O_RDONLY | os.O_DIRECTORY | os.O_NOFOLLOW | os.O_CLOEXEC)
+    try:
+        fcntl.flock(descriptor, how)
+        yield
+    finally:
+        os.close(descriptor)

@@ -1,0 +1,246 @@
+"""Chooses the place for a store and for each copy of it, and puts a finished copy in the store's place.
+
+`Placement` knows one directory, which is all that offline tools and members without a tmpfs have.
+`MemoryPlacement` prefers memory, within the budget. While store and copy fit there, it touches no disk.
+"""
+
+from __future__ import annotations
+
+import errno
+import os
+import shutil
+from collections.abc import Callable
+from contextlib import suppress
+from pathlib import Path
+from typing import Final
+
+import structlog
+
+from zetcd.config import Config
+from zetcd.errors import DiskFailed
+from zetcd.runtime.files.disk_errors import described
+from zetcd.runtime.files.runtime_directory import make_private_directory
+from zetcd.runtime.lmdb import trust as lmdb_trust
+from zetcd.runtime.lmdb.memory_budget import Budget, budget_of, reserve_bytes
+from zetcd.runtime.lmdb.places import TABLES_NAME, Places, reserve_lock
+from zetcd.runtime.lmdb.saved_file import CHECKSUM_NAME
+from zetcd.runtime.processes.memory import Memory
+
+#: What stands between the name of the store's directory and a number, for the copy and for the old one.
+_COPY_INFIX: Final = ".defragmented-"
+_OLD_INFIX: Final = ".replaced-"
+#: An empty file in the memory directory: the tmpfs has refused a write, so the next apply uses the disk.
+_REFUSED_NAME: Final = "refused"
+#: An empty store and its lock file need about this much.
+_STORE_BYTES_MIN: Final = 256 * 1024
+
+
+def replaced_stores(directory: Path) -> list[Path]:
+    """Return what the store in ``directory`` was in before it was defragmented; nobody needs it any more."""
+    return _beside(directory, _OLD_INFIX)
+
+
+def _beside(directory: Path, infix: str) -> list[Path]:
+    return sorted(directory.parent.glob(f"{directory.name}{infix}*"))
+
+
+class Placement:
+    """A store that stays in one directory."""
+
+    def __init__(self, disk: Path) -> None:
+        """Touch nothing yet."""
+        self._disk = disk
+        self._copies_count = 0
+
+    def remove_leftovers(self) -> None:
+        """Remove the copies that a crash has left."""
+        for left in (*_beside(self._disk, _COPY_INFIX), *replaced_stores(self._disk)):
+            shutil.rmtree(left)
+
+    def copy_directory(self, copy_bytes: int) -> Path:
+        """Return a new name for the directory of a copy."""
+        self._copies_count += 1
+        return self._named(_COPY_INFIX)
+
+    def exchange(self, copy: Path) -> Path | None:
+        """Put a copy in the store's place; return the directory on the disk that is left to remove.
+
+        Raises:
+            OSError: the store is as it was.
+        """
+        old = self._named(_OLD_INFIX)
+        self._disk.rename(old)
+        try:
+            copy.rename(self._disk)
+        except OSError:
+            old.rename(self._disk)
+            raise
+        return old
+
+    def prepare_opening(self) -> None:
+        """Make the store ready to be opened; this process has it closed."""
+
+    def _named(self, infix: str) -> Path:
+        return self._disk.with_name(f"{self._disk.name}{infix}{os.getpid()}-{self._copies_count}")
+
+
+class MemoryPlacement(Placement):
+    """A store that is in memory while it fits."""
+
+    def __init__(self, config: Config, places: Places, memory: Memory | None = None) -> None:
+        """Touch nothing yet; ``memory`` stands for the limits of this process."""
+        super().__init__(places.disk)
+        self.places = places
+        self._is_wanted = config.apply.store_location != "disk"
+        self._reserved_bytes = reserve_bytes(config)
+        self._memory = memory or Memory()
+        self._copy = places.memory_dir / "db.copy"
+
+    def held_bytes(self) -> int:
+        """Return the memory that the store and its copy take."""
+        own = _file_bytes(self.places.memory) if self.places.is_in_memory() else 0
+        return own + _file_bytes(self._copy)
+
+    def budget(self, held_bytes: int) -> Budget:
+        """Return the budget of this moment."""
+        if self._is_wanted:
+            with suppress(FileNotFoundError):
+                tmpfs = os.statvfs(self.places.memory_dir)
+                free = self._memory.free_bytes(held_bytes)
+                room = tmpfs.f_bavail * tmpfs.f_frsize + held_bytes if tmpfs.f_blocks else free
+                return budget_of(
+                    free_bytes=free, reserved_bytes=self._reserved_bytes, tmpfs_bytes=room
+                )
+        return Budget(0, 0)
+
+    def admits_copy(self, copy_bytes: int) -> bool:
+        """Return whether a copy would be made in memory."""
+        held = self.held_bytes()
+        return self.budget(held).admits_copy(max(copy_bytes, _STORE_BYTES_MIN), held)
+
+    def settle(self, rebuilt_bytes: Callable[[], int]) -> None:
+        """Move the store to where it fits, before apply opens it.
+
+        Args:
+            rebuilt_bytes: Returns the size of the store if it must be rebuilt.
+
+        Raises:
+            lmdb.CorruptedError: the saved file is damaged.
+            OSError: the disk failed.
+        """
+        places = self.places
+        make_private_directory(places.memory_dir, "apply.store-location")
+        for left in places.memory_dir.glob("db.*"):
+            shutil.rmtree(left)
+        self._drop_untied()
+        home = places.home()
+        is_usable = lmdb_trust.is_usable(home, lmdb_trust.witness(home))
+        if not is_usable:
+            (home / TABLES_NAME).unlink(missing_ok=True)
+        size = max(_file_bytes(home) if is_usable else rebuilt_bytes(), _STORE_BYTES_MIN)
+        refused = places.memory_dir / _REFUSED_NAME
+        fits = not refused.exists() and size <= self.budget(self.held_bytes()).soft_bytes
+        if home == places.memory and not fits:
+            places.save()
+        elif home == places.disk and fits:
+            self._load(is_usable=is_usable)
+        if not places.is_in_memory():
+            (places.disk / CHECKSUM_NAME).unlink(missing_ok=True)
+            if not is_usable:
+                places.clear_memory()
+        refused.unlink(missing_ok=True)
+
+    def _load(self, *, is_usable: bool) -> None:
+        try:
+            self.places.load(is_usable=is_usable)
+        except OSError as error:
+            if error.errno not in (errno.ENOSPC, errno.EDQUOT):
+                raise
+            structlog.get_logger().warning("the store stays on the disk", reason=str(error))
+            self._drop_untied()
+        else:
+            self.places.clear_disk()
+
+    def _drop_untied(self) -> None:
+        if self.places.is_in_memory() and not self.places.is_tied():
+            self.places.clear_memory()
+
+    def move_to_disk(self) -> None:
+        """Move the closed store to the disk in one step."""
+        if not self.places.is_tied():
+            raise DiskFailed(f"{self._disk} was removed or replaced while the member ran")
+        self.places.save()
+        (self._disk / CHECKSUM_NAME).unlink(missing_ok=True)
+        if not lmdb_trust.is_distrusted(self._disk):
+            lmdb_trust.open_directory(self._disk, lmdb_trust.witness(self._disk))
+
+    def copy_directory(self, copy_bytes: int) -> Path:
+        """See `Placement.copy_directory`."""
+        on_disk = super().copy_directory(copy_bytes)
+        return self._copy if self.admits_copy(copy_bytes) else on_disk
+
+    def exchange(self, copy: Path) -> Path | None:
+        """See `Placement.exchange`.
+
+        Raises:
+            DiskFailed: it failed halfway, so this process must not use the store again.
+        """
+        places = self.places
+        leaves_disk = copy == self._copy and not places.is_in_memory()
+        if leaves_disk:
+            places.tie()
+        try:
+            if copy == self._copy:
+                places.put_in_memory(copy)
+                return self._set_file_aside() if leaves_disk else None
+            if not places.is_in_memory():
+                # No reader may pair the old lock file with the new file.
+                places.clear_memory()
+            self._disk.mkdir(mode=0o700, exist_ok=True)
+            old = super().exchange(copy)
+            places.clear_memory()
+        except OSError as error:
+            raise DiskFailed(described(error)) from error
+        return old
+
+    def _set_file_aside(self) -> Path:
+        old = self._named(_OLD_INFIX)
+        with suppress(OSError):
+            old.mkdir(mode=0o700)
+            (self._disk / TABLES_NAME).rename(old / TABLES_NAME)
+        self.places.clear_disk()
+        return old
+
+    def prepare_opening(self) -> None:
+        """See `Placement.prepare_opening`."""
+        if self.places.is_in_memory():
+            reserve_lock(self.places.memory)
+        else:
+            self.places.link_to_disk()
+
+
+def placement_of(config: Config) -> Placement:
+    """Return the placement of a running member's store."""
+    places = Places.of(config)
+    return (
+        Placement(Path(config.store_dir())) if places is None else MemoryPlacement(config, places)
+    )
+
+
+def note_refusal(config: Config) -> bool:
+    """Have the next apply move the store to the disk; return False if that cannot help, or has been tried."""
+    places = Places.of(config)
+    if places is None or not places.is_in_memory():
+        return False
+    try:
+        (places.memory_dir / _REFUSED_NAME).touch(0o600, exist_ok=False)
+    except OSError:
+        return False
+    return True
+
+
+def _file_bytes(directory: Path) -> int:
+    try:
+        return (directory / TABLES_NAME).stat().st_size
+    except FileNotFoundError:
+        return 0

@@ -1,0 +1,211 @@
+"""The two places of a member's store, and the moves between them.
+
+                    <memory directory>/db                       <data-dir>/db
+    in memory       data.mdb, lock.mdb, marker                  a marker that names the memory directory
+    on disk         lock.mdb, and a link to data.mdb            data.mdb, marker
+    stopped         nothing                                     data.mdb, its checksum, marker
+
+Running processes always open the left directory. So they need not know where the file is, and never write to a
+lock file on the disk.
+
+Invariants
+    - The marker on the disk says which place counts. Each move ends by replacing it.
+    - A store in memory is used only with the very ``db`` that it was tied to. Wiping, restoring or copying the data
+      directory changes that directory's identity, and an earlier release replaces the marker.
+    - One file never has two lock files: the link and its lock file are replaced only together with the file.
+"""
+
+from __future__ import annotations
+
+import os
+import shutil
+from contextlib import suppress
+from pathlib import Path
+from typing import Final, NamedTuple
+
+import msgspec
+
+from zetcd.config import Config
+from zetcd.errors import WalCorruption
+from zetcd.runtime.files.durable import OSFileSystem
+from zetcd.runtime.files.history_file import read_history
+from zetcd.runtime.lmdb import trust as lmdb_trust
+from zetcd.runtime.lmdb.saved_file import CHECKSUM_NAME, load_file, save_file
+
+TABLES_NAME: Final = "data.mdb"
+_LOCK_NAME: Final = "lock.mdb"
+_TIE_NAME: Final = "tie"
+#: LMDB maps its lock file, so a full tmpfs would kill a reader unless these bytes are allocated.
+_LOCK_BYTES: Final = 36 * 1024
+
+
+class _Tie(msgspec.Struct, frozen=True):
+    """What the data directory was when the store moved into memory."""
+
+    identity: str
+    #: A disk that was mounted again may have been rolled back.
+    mount: str
+    #: An earlier release forces a new cluster without a look at the store in memory.
+    fork_index: int
+
+
+class Places(NamedTuple):
+    """The directories of a member that has a memory directory."""
+
+    memory_dir: Path
+    disk: Path
+    wal_dir: Path
+
+    @classmethod
+    def of(cls, config: Config) -> Places | None:
+        """Return those of a running member; None if it has no memory directory."""
+        if not config.memory_dir:
+            return None
+        return cls(Path(config.memory_dir), Path(config.disk_store_dir()), Path(config.wal_dir))
+
+    @classmethod
+    def left_by_kill(cls, disk: Path, wal_dir: Path) -> Places | None:
+        """Return those of a member that does not run, if its store is still in memory and belongs to its log."""
+        with suppress(OSError):
+            if (memory_dir := lmdb_trust.memory_dir_of(disk)) is not None:
+                found = cls(memory_dir, disk, wal_dir)
+                if found.is_in_memory() and found._stored_tie() == found._current_tie():
+                    return found
+        return None
+
+    @property
+    def memory(self) -> Path:
+        """The directory that running processes open."""
+        return self.memory_dir / "db"
+
+    def is_in_memory(self) -> bool:
+        """Return whether the store's file and marker are in memory; touches no disk."""
+        is_link = self.memory.is_symlink() or (self.memory / TABLES_NAME).is_symlink()
+        return not is_link and self.memory.is_dir()
+
+    def home(self) -> Path:
+        """Return the directory with the store's file and marker."""
+        return self.memory if self.is_in_memory() else self.disk
+
+    # --- the tie ------------------------------------------------------------------------------------
+
+    def is_tied(self) -> bool:
+        """Return whether the directory on the disk is still the one that refers to this memory directory."""
+        if lmdb_trust.memory_dir_of(self.disk) != self.memory_dir:
+            return False
+        tie = self._stored_tie()
+        return tie is not None and tie.identity == lmdb_trust.identity(self.disk)
+
+    def tie(self) -> None:
+        """Make the store in memory the one that counts; durable."""
+        lmdb_trust.make_sentinel(self.disk)
+        (self.memory_dir / _TIE_NAME).write_bytes(msgspec.json.encode(self._current_tie()))
+        lmdb_trust.mark_in_memory(self.disk, self.memory_dir)
+
+    def _current_tie(self) -> _Tie:
+        try:
+            fork_index = read_history(OSFileSystem(), str(self.wal_dir)).fork_index
+        except WalCorruption:
+            fork_index = 0
+        return _Tie(lmdb_trust.identity(self.disk), lmdb_trust.mount_of(self.disk), fork_index)
+
+    def _stored_tie(self) -> _Tie | None:
+        try:
+            return msgspec.json.decode((self.memory_dir / _TIE_NAME).read_bytes(), type=_Tie)
+        except (OSError, msgspec.DecodeError):
+            return None
+
+    # --- moves, while nobody writes the store -------------------------------------------------------
+
+    def load(self, *, is_usable: bool) -> None:
+        """Move the store into memory. Of one that must be rebuilt, only the marker moves.
+
+        Raises:
+            lmdb.CorruptedError: its file was damaged on the disk, and stays there.
+            OSError: the disk failed, or the tmpfs is full.
+        """
+        draft = self._draft()
+        try:
+            reserve_lock(draft)
+            if is_usable:
+                load_file(self.disk / TABLES_NAME, draft / TABLES_NAME)
+                lmdb_trust.mark_open(draft)
+            else:
+                lmdb_trust.demand_checkpoint(draft, lmdb_trust.required_index(self.disk))
+            self.put_in_memory(draft)
+        finally:
+            shutil.rmtree(draft, ignore_errors=True)
+        self.tie()
+
+    def save(self) -> None:
+        """Move the store to the disk, durably. One that was not trusted in memory is not trusted there.
+
+        Raises:
+            OSError: the disk failed; the store is still in memory.
+        """
+        if (self.memory / TABLES_NAME).exists():
+            save_file(self.memory / TABLES_NAME, self.disk / TABLES_NAME)
+        if lmdb_trust.is_usable(self.memory, lmdb_trust.witness(self.memory)):
+            lmdb_trust.mark_clean(self.disk)
+        else:
+            lmdb_trust.demand_checkpoint(self.disk, lmdb_trust.required_index(self.memory))
+        self.clear_memory()
+
+    def link_to_disk(self) -> None:
+        """Let processes open the store on the disk through the memory directory, unless they can already."""
+        if os.path.lexists(self.memory):
+            return
+        try:
+            draft = self._draft()
+            reserve_lock(draft)
+            (draft / TABLES_NAME).symlink_to(self.disk / TABLES_NAME)
+            draft.rename(self.memory)
+        except OSError:
+            # Not even the lock file fits.
+            self.memory.symlink_to(self.disk)
+
+    def put_in_memory(self, directory: Path) -> None:
+        """Rename a directory on the tmpfs to the one that processes open."""
+        old = self._take_away()
+        directory.rename(self.memory)
+        shutil.rmtree(old, ignore_errors=True)
+
+    def clear_memory(self) -> None:
+        """Remove the store in memory, or the link to the disk; readers keep what they have open."""
+        shutil.rmtree(self._take_away(), ignore_errors=True)
+
+    def clear_disk(self) -> None:
+        """Remove what the store has left on the disk."""
+        for name in (TABLES_NAME, f"{TABLES_NAME}.partial", CHECKSUM_NAME, _LOCK_NAME):
+            with suppress(OSError):
+                (self.disk / name).unlink()
+
+    def _take_away(self) -> Path:
+        old = self.memory_dir / "db.old"
+        shutil.rmtree(old, ignore_errors=True)
+        if self.memory.is_symlink():
+            self.memory.unlink()
+        elif self.memory.exists():
+            self.memory.rename(old)
+        return old
+
+    def _draft(self) -> Path:
+        draft = self.memory_dir / "db.new"
+        shutil.rmtree(draft, ignore_errors=True)
+        draft.mkdir(mode=0o700)
+        return draft
+
+
+def home_of(config: Config) -> Path:
+    """Return the directory with the file and the marker of a running member's store."""
+    places = Places.of(config)
+    return Path(config.disk_store_dir()) if places is None else places.home()
+
+
+def reserve_lock(directory: Path) -> None:
+    """Allocate LMDB's lock file. This process must not have the store open: it would lose its locks."""
+    descriptor = os.open(directory / _LOCK_NAME, os.O_RDWR | os.O_CREAT | os.O_CLOEXEC, 0o600)
+    try:
+        os.posix_fallocate(descriptor, 0, _LOCK_BYTES)
+    finally:
+        os.close(descriptor)

@@ -1,0 +1,94 @@
+"""Copies a store's file between memory and the disk, with a checksum that covers its time on the disk.
+
+Offline tools and earlier releases may write to the saved file, and leave the checksum as it is. Each of their
+transactions changes both LMDB's first pages and the file's time, so the checksum holds unless both have changed.
+"""
+
+from __future__ import annotations
+
+import mmap
+import os
+from contextlib import suppress
+from pathlib import Path
+from typing import BinaryIO, Final
+
+import google_crc32c
+import msgspec
+
+from zetcd.runtime.files.durable import OSFileSystem
+from zetcd.runtime.lmdb.failures import damage
+
+CHECKSUM_NAME: Final = "checksum"
+_CHUNK_BYTES: Final = 256 * 1024
+#: Unsynced pages count against a memory limit, so a copy syncs after this many bytes.
+_UNSYNCED_BYTES_MAX: Final = 64 * 1024 * 1024
+
+
+class _Checksum(msgspec.Struct, frozen=True):
+    """The content of the checksum's file, as JSON."""
+
+    crc32c: int
+    head_crc32c: int
+    modified_ns: int
+
+
+def save_file(source: Path, target: Path) -> None:
+    """Copy a store that nobody writes to the disk, durably and with its checksum.
+
+    Raises:
+        OSError: the disk failed; ``target`` is as it was, or whole.
+    """
+    draft = target.with_name(f"{target.name}.saving")
+    try:
+        checksum = _described(draft, _copy(source, draft))
+        with _created(target.with_name(CHECKSUM_NAME)) as file:
+            file.write(msgspec.json.encode(checksum))
+            _sync(file)
+        draft.rename(target)
+    finally:
+        draft.unlink(missing_ok=True)
+    OSFileSystem().sync_directory(str(target.parent))
+
+
+def load_file(source: Path, target: Path) -> None:
+    """Copy a store that nobody writes into memory.
+
+    Raises:
+        lmdb.CorruptedError: the file is not as it was saved.
+        OSError: the disk failed, or the tmpfs is full.
+    """
+    found = _described(source, _copy(source, target))
+    with suppress(FileNotFoundError, msgspec.DecodeError, UnicodeDecodeError):
+        saved = msgspec.json.decode(source.with_name(CHECKSUM_NAME).read_bytes(), type=_Checksum)
+        holds = saved.head_crc32c == found.head_crc32c or saved.modified_ns == found.modified_ns
+        if holds and saved.crc32c != found.crc32c:
+            raise damage(f"{source} does not have the checksum that it was saved with")
+
+
+def _copy(source: Path, target: Path) -> int:
+    """Copy and sync a file; return its CRC-32C."""
+    crc = size = 0
+    with source.open("rb") as reader, _created(target) as writer:
+        os.posix_fadvise(reader.fileno(), 0, 0, os.POSIX_FADV_SEQUENTIAL)
+        while chunk := reader.read(_CHUNK_BYTES):
+            crc = google_crc32c.extend(crc, chunk)
+            size += writer.write(chunk)
+            if size % _UNSYNCED_BYTES_MAX == 0:
+                _sync(writer)
+        _sync(writer)
+    return crc
+
+
+def _described(path: Path, crc: int) -> _Checksum:
+    with path.open("rb") as file:
+        head = file.read(2 * mmap.PAGESIZE)
+    return _Checksum(crc, google_crc32c.value(head), path.stat().st_mtime_ns)
+
+
+def _created(path: Path) -> BinaryIO:
+    return os.fdopen(os.open(path, os.O_WRONLY | os.O_CREAT | os.O_TRUNC, 0o600), "wb")
+
+
+def _sync(file: BinaryIO) -> None:
+    file.flush()
+    os.fdatasync(file.fileno())
