@@ -24,6 +24,9 @@ from zetcd.config.tree import SECTIONS, Config
 from zetcd.config.urls import format_initial_cluster, parse_initial_cluster, with_address
 from zetcd.errors import ConfigError, Problem
 
+#: The first line that is no comment tells etcd's configuration file from TOML with a mistake.
+_YAML_START: Final = re.compile(r"(?:\s|#.*\n)*(?:---|\{|[\w-]+:\s)")
+_VARIABLE: Final = re.compile(r"^(?:export )?ETCD_\w+=", re.MULTILINE)
 #: Bytes of the longest path of a socket between actors; the kernel ends at 107.
 SOCKET_PATH_BYTES_MAX: Final = 80
 #: The attribute of each table of a file.
@@ -130,6 +133,12 @@ def parse_config(text: str, source: str = "") -> Config:
         table = tomllib.loads(text)
     except tomllib.TOMLDecodeError as error:
         problem = Problem("syntax", "", str(error), "fix the TOML: strings need quotes")
+        if _YAML_START.match(text):
+            mend = 'write key = "value"; a YAML file of etcd is for: zetcd etcd --config-file FILE'
+            problem = Problem("syntax", "", "this is YAML or JSON, not TOML", mend)
+        elif _VARIABLE.search(text):
+            mend = "set them in the environment of: zetcd etcd"
+            problem = Problem("syntax", "", "these are variables of etcd, not TOML", mend)
         raise ConfigError(problems=[problem], source=source) from error
     return config_from_table(table, source)
 

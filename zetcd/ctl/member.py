@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import sys
 from typing import Final
+from urllib.parse import urlsplit
 
 import click
 
@@ -14,6 +15,7 @@ from zetcd.ctl.groups import CtlGroup
 from zetcd.ctl.printer import LeaderMoved, MemberAdded, MemberChange
 from zetcd.ctl.replace import replace_member
 from zetcd.errors import NotSupportedForLearner, ZetcdError
+from zetcd.messages.cluster import Member
 
 #: From this length on, a hexadecimal number is taken for an id without asking for the members.
 _ID_DIGITS_MIN: Final = 13
@@ -108,6 +110,7 @@ def _member_id(cli: Cli, arguments: tuple[str, ...]) -> int:
 def _id_of(cli: Cli, text: str, error_text: str) -> int:
     """Return the id of the member with this id or, if there is none, this name.
 
+    A member that has not started has no name, so its host name stands in.
     A name such as ``db1`` is a hexadecimal number, too. An id that no member has is left for the cluster to refuse.
     """
     number, reason = None, ""
@@ -127,6 +130,8 @@ def _id_of(cli: Cli, text: str, error_text: str) -> int:
             f"cannot look up the name {quote(text)}: {error}; if it is no name: {error_text}"
         ) from error
     named = [each.id for each in members if text and each.name == text]
+    unstarted = [each for each in members if not each.name]
+    named = named or [each.id for each in unstarted if _is_at(each, text)]
     if number is not None and (not named or any(each.id == number for each in members)):
         return number
     if len(named) == 1:
@@ -134,8 +139,21 @@ def _id_of(cli: Cli, text: str, error_text: str) -> int:
     if named:
         ids = ", ".join(f"{each:x}" for each in named)
         raise bad_arguments(f"several members are named {quote(text)}: give one of the IDs {ids}")
+    if unstarted:
+        listed = ", ".join(
+            f"{each.id:x} at {quote(','.join(each.peer_urls))}" for each in unstarted
+        )
+        raise bad_arguments(
+            f"no member is named {quote(text)}. A member has no name until it has started, so give its ID: {listed}"
+        )
     known = ", ".join(quote(each.name) if each.name else f"{each.id:x}" for each in members)
     raise bad_arguments(f"{error_text} ({reason}), expecting ID in Hex or a name: {known}")
+
+
+def _is_at(unstarted: Member, name: str) -> bool:
+    """Return whether ``name`` is the host name in a member's peer URL, with or without its domain."""
+    hosts = [urlsplit(url).hostname or "" for url in unstarted.peer_urls]
+    return name[:1].isalpha() and any(name in (host, host.partition(".")[0]) for host in hosts)
 
 
 for each_command in (

@@ -178,3 +178,18 @@ def test_a_log_file_that_cannot_be_opened_is_named(tmp_path: Path, command: str)
     assert line["error"] == "No such file or directory"
     # As all other lines.
     assert ("msg" in line) == (command == "etcd")
+
+
+@pytest.mark.parametrize(
+    ("text", "advice"),
+    [
+        ("# etcd\n\nname: one\n", "zetcd etcd --config-file"),
+        ('{"name": "one"}', "zetcd etcd --config-file"),
+        ("ETCD_NAME=one\n", "variables of etcd"),
+        ("# note: TOML\nname = one\n", "strings need quotes"),
+    ],
+)
+def test_a_configuration_of_etcd_is_recognized(tmp_path: Path, text: str, advice: str) -> None:
+    (tmp_path / "config").write_text(text)
+    result = CliRunner().invoke(main, ["config", "check", str(tmp_path / "config")])
+    assert (result.exit_code, advice in result.stderr) == (ExitCode.CONFIG, True)
