@@ -23,6 +23,7 @@ import codecs
 from zetcd.messages.cluster import AlarmMember, AlarmType, Member
 from zetcd.messages.health import (
     ArchiveCondition,
+    ArchiveRecord,
     ClusterView,
     Follower,
     MemberReport,
@@ -109,6 +110,9 @@ class Described:
             archive=ArchiveCondition(self.number("waited"), self.number("silent"))
             if self.has("archived")
             else None,
+            archive_record=ArchiveRecord(1, 7, 86_400),
+            unarchived_seconds=self.number("unarchived"),
+            changed_authorities=("client cert-file",) if self.has("reissued") else (),
             standby=self.standby() if self.has("standby") else None,
         )
         followers = [each.follower() for each in lines if each is not self]

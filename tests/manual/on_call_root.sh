@@ -18,6 +18,7 @@ zetcd backup key backup.key >backup.pub
 systemctl stop zetcd-archive
 zetcd backup run /etc/zetcd/config.toml --to copy --once --recipient "$(grep -o 'age1[a-z0-9]*' backup.pub)" \
   --every 10 --base-every 24h --keep 7d --keep-weekly 26
+zetcd backup end /etc/zetcd/config.toml
 systemctl start zetcd-archive
 zetcd backup verify copy --identity backup.key
 zetcd backup mark $ARCHIVE on-call --wait 60s

@@ -16,12 +16,13 @@ archive to wait for. An archive is overruled while it alone keeps more than ``[b
 
 from __future__ import annotations
 
+import time
 from pathlib import Path
 from typing import Final, NamedTuple
 
 from zetcd.archive.hold import HOLD_NAME, Hold
 from zetcd.config import BackupConfig, Config, SnapshotConfig
-from zetcd.runtime.files.archive_hold import read_hold, read_summary
+from zetcd.runtime.files.archive_hold import read_hold, read_summary, waited_seconds
 from zetcd.runtime.files.log_storage import LogStorage
 from zetcd.scalars import Index
 
@@ -101,6 +102,15 @@ class LogReleaser:
         """Return whether the archive, if there is one, has the entries up to ``index``."""
         return self._hold is None or self._hold.archived >= index
 
+    def archive_facts(self) -> tuple[tuple[str, str], ...]:
+        """Return how far the archive is, for the supervisor; nothing if there is no archive."""
+        if self._hold is None or self.archive_lag is None:
+            return ()
+        return (
+            ("archive_lag_seconds", f"{self.archive_lag:.0f}"),
+            ("archived_index", str(self._hold.archived)),
+        )
+
     def has_base(self, index: Index) -> bool:
         """Return whether the archive, if there is one, has a base backup at ``index`` or later."""
         if self._hold is None:
@@ -121,6 +131,9 @@ class LogReleaser:
         last = self._storage.last_index
         if hold.archived >= self._awaited:
             self._awaited, self._awaited_since = last, now
+            if self.archive_lag is None:
+                directory = Path(self._options.archive_path).parent
+                self._awaited_since -= waited_seconds(directory, hold.archived, time.time())
         self.archive_lag = 0.0 if hold.archived >= last else now - self._awaited_since
 
     @property

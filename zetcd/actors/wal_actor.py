@@ -484,9 +484,8 @@ class WalActor(Actor):
         storage = self._storage
         times = sorted(self._fsync_us) or [0]
         sizes = self._batch_entries or [0]
-        lag = self._releaser.archive_lag
         return (
-            *(() if lag is None else (("archive_lag_seconds", f"{lag:.0f}"),)),
+            *self._releaser.archive_facts(),
             ("batch_entries_mean", f"{sum(sizes) / len(sizes):.1f}"),
             ("downgrade_index", str(self._format.downgrade_index)),
             ("first_index", str(storage.first_index)),

@@ -9,13 +9,14 @@ from typing import Final
 from zetcd.health.roster import Roster
 from zetcd.health.service import READ_LOG
 from zetcd.health.verdict import Finding, MemberHealth, MemberState, Severity, Step
-from zetcd.health.words import label, listed
+from zetcd.health.words import label, listed, timestamp
 from zetcd.messages.health import ArchiveCondition, MemberReport, WriteFailure
 from zetcd.messages.request_text import printable
 
 #: Facts of a gateway, while its clients cannot write.
 CAUSE_FACT: Final = "writes_fail"
 DETAIL_FACT: Final = "writes_fail_detail"
+_END: Final = "zetcd backup end CONFIG_FILE"
 
 
 class Cause(StrEnum):
@@ -107,6 +108,8 @@ def backup_findings(roster: Roster) -> Iterator[Finding]:
         if member.id in roster.reports
         and (archive := roster.reports[member.id].condition.archive) is not None
     }
+    if not archives:
+        yield from _lost_archiver(roster)
     current = [member for member, archive in archives.items() if archive == ArchiveCondition()]
     for member, archive in archives.items():
         if archive.behind_seconds or archive.silent_seconds:
@@ -116,6 +119,22 @@ def backup_findings(roster: Roster) -> Iterator[Finding]:
         step = Step('Save a snapshot. Then see "Prove it" in `zetcd manual backups`.')
         ids = tuple(each.id for each in failed)
         yield Finding("backup-proof-failed", Severity.WARNING, text, (step,), ids)
+
+
+def _lost_archiver(roster: Roster) -> Iterator[Finding]:
+    conditions = (each.condition for each in roster.reports.values())
+    longest = max(conditions, key=lambda each: each.unarchived_seconds)
+    if not longest.unarchived_seconds:
+        return
+    record = longest.archive_record
+    text = "Backups have stopped: this cluster was archived, but no running member has an archiver."
+    if record.index:
+        text += f" The archive reached entry {record.index} at {timestamp(record.time)}."
+    steps = (
+        Step('Start zetcd backup run beside a member. See "Archive" in `zetcd manual backups`.'),
+        Step("If the cluster is not to be archived any more, on any member's machine:", _END),
+    )
+    yield Finding("backup-missing", Severity.WARNING, text, steps)
 
 
 def _backup(
@@ -130,9 +149,7 @@ def _backup(
     else:
         code = "backup-behind"
         text = f"The archiver of {name} is behind: changes have waited for {archive.behind_seconds:,} s."
-    steps.append(
-        Step(f"If {name} is not to be archived any more, remove the file archived beside its log.")
-    )
+    steps.append(Step(f"If {name} is not to be archived any more, on its machine:", _END))
     if current:
         text += f" That of {label(current[0])} keeps up."
     severity = Severity.NOTE if current else Severity.WARNING

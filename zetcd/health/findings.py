@@ -5,6 +5,7 @@ from __future__ import annotations
 from collections.abc import Iterator, Sequence
 from typing import Final
 
+from zetcd.health.authorities import authority_findings
 from zetcd.health.downgrade import downgrade_findings
 from zetcd.health.evidence import backup_findings, failure_findings
 from zetcd.health.repairs import is_repairing, repair_findings
@@ -52,6 +53,7 @@ def findings_of(roster: Roster, now: float) -> tuple[Finding, ...]:
         *standby_findings(roster),
         *_restarts(roster),
         *_certificates(roster, now),
+        *authority_findings(roster),
         *_versions(roster),
         *downgrade_findings(roster),
     ]

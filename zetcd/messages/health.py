@@ -30,6 +30,21 @@ class ArchiveCondition(Message, frozen=True):
     has_failed_proof: bool = False
 
 
+class ArchiveRecord(Message, frozen=True):
+    """What a member knows about the archive of its cluster (`zetcd.archive.memory`)."""
+
+    #: How often archiving has begun or ended.
+    changes: int = 0
+    #: The last entry that is known to be archived, and about when that was, in seconds since 1970.
+    index: Index = 0
+    time: int = 0
+
+    @property
+    def is_archived(self) -> bool:
+        """Whether archiving has begun, and no administrator has ended it."""
+        return self.changes % 2 == 1
+
+
 class ReplicatorReport(Message, frozen=True):
     """What the replicator beside a member has seen."""
 
@@ -113,6 +128,11 @@ class NodeCondition(Message, frozen=True, tag=253):
     #: None = it is no standby.
     standby: StandbyCondition | None = None
     repair: RepairCondition = RepairCondition()
+    archive_record: ArchiveRecord = ArchiveRecord()
+    #: How long an archived cluster has had no member with an archiver; 0 unless that is too long.
+    unarchived_seconds: int = 0
+    #: The uses of the certificates that no longer chain to their former authority.
+    changed_authorities: tuple[str, ...] = ()
 
 
 class DowngradeProgress(Message, frozen=True, tag=199):

@@ -7,6 +7,7 @@ How it works
     `control` answers questions about the node in the shape of `node_status`, and `status_query` asks them.
     `metrics` has what it measures, and `health` is its part of the verdict on the cluster.
     `evidence` notes failing writes and the archiver for it, and `service` how the member is run.
+    `memory` remembers the cluster's archive and the authorities of certificates across restarts.
     `overview` keeps the last hour for the console. `traffic` collects what ``top`` shows.
 
     The three that decide are pure: time is an argument.

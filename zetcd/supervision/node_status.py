@@ -26,6 +26,8 @@ class ControlRequest(msgspec.Struct, frozen=True):
     archives_every: float = 0.0
     #: From the replicator of a standby.
     replicator: ReplicatorReport | None = None
+    #: Set by ``zetcd backup end``.
+    ends_archiving: bool = False
 
 
 class ControlError(msgspec.Struct, frozen=True):

@@ -3,7 +3,10 @@
 from __future__ import annotations
 
 import os
+import struct
 from pathlib import Path
+from socket import AF_UNIX, SO_PEERCRED, SOL_SOCKET
+from socket import socket as system_socket
 from typing import Final, NamedTuple
 
 import msgspec
@@ -18,6 +21,8 @@ ANSWER_SECONDS_MAX: Final = 2.0
 #: Column of the path in /proc/net/unix.
 _PATH_COLUMN: Final = 7
 _SUPERVISOR_SOCKET: Final = "supervisor-0"
+#: The process, user and group at the other end of a unix socket.
+_CREDENTIALS: Final = struct.Struct("iII")
 
 
 class NodeReply(NamedTuple):
@@ -35,13 +40,16 @@ def ask(
     seconds: float = ANSWER_SECONDS_MAX,
     archives_every: float = 0.0,
     replicator: ReplicatorReport | None = None,
+    *,
+    ends_archiving: bool = False,
 ) -> NodeReply:
     """Ask the supervisor of the node with ``config``; wait at most ``seconds``."""
     path = Path(config.runtime_dir) / CONTROL_NAME
     spare = used_spare_runtime_dir(config)
     if spare is not None and not os.path.lexists(path) and os.path.lexists(spare / CONTROL_NAME):
         path = spare / CONTROL_NAME
-    return _ask_at(config.name, path, seconds, ControlRequest("status", archives_every, replicator))
+    request = ControlRequest("status", archives_every, replicator, ends_archiving)
+    return _ask_at(config.name, path, seconds, request)
 
 
 def ask_running() -> list[NodeReply]:
@@ -66,8 +74,7 @@ def _ask_at(name: str, path: Path, seconds: float, request: ControlRequest) -> N
     try:
         path.stat()
     except PermissionError:
-        reason = f"no permission to open {path}: run this as root, or as the member's user"
-        return NodeReply(name, None, reason)
+        return NodeReply(name, None, _no_permission(path))
     except OSError:
         return NodeReply(name, None, f"not running: there is no {path}")
     import zmq  # noqa: PLC0415 - `zetcd --help` loads this module, and must answer at once
@@ -78,9 +85,38 @@ def _ask_at(name: str, path: Path, seconds: float, request: ControlRequest) -> N
         socket.connect(f"ipc://{path}")
         socket.send(msgspec.json.encode(request))
         if not socket.poll(int(seconds * 1000)):
-            return NodeReply(name, None, f"not running, or paused: no answer on {path}")
+            return NodeReply(name, None, _why_silent(path, seconds))
         answer = socket.recv()
     try:
         return NodeReply(name, msgspec.json.decode(answer, type=NodeStatus))
     except msgspec.DecodeError as error:
         return NodeReply(name, None, f"unexpected answer: {error}")
+
+
+def _why_silent(path: Path, seconds: float) -> str:
+    """Ask the kernel whether a process still listens on a control socket, and what state it is in."""
+    import psutil  # noqa: PLC0415 - as zmq above
+
+    silent = f"running, but gave no answer within {seconds:g} s: it is frozen or overloaded"
+    try:
+        with system_socket(AF_UNIX) as probe:
+            probe.setblocking(False)
+            probe.connect(str(path))
+            pid, _, _ = _CREDENTIALS.unpack(
+                probe.getsockopt(SOL_SOCKET, SO_PEERCRED, _CREDENTIALS.size)
+            )
+        state = psutil.Process(pid).status()
+    except (BlockingIOError, psutil.Error):
+        # The queue of connections is full, or the process is in another container.
+        return silent
+    except PermissionError:
+        return _no_permission(path)
+    except OSError:
+        return f"not running: no process listens on {path}"
+    if state == psutil.STATUS_STOPPED:
+        return f"paused by a signal: resume process {pid} and its descendants with kill -CONT"
+    return f"{silent} (process {pid}: {state})"
+
+
+def _no_permission(path: Path) -> str:
+    return f"no permission to open {path}: run this as root, or as the member's user"

@@ -1,4 +1,4 @@
-"""The commands that write an archive: ``run``, ``key``, ``now``, ``mark`` and ``prune``."""
+"""The commands that write an archive: ``run``, ``end``, ``key``, ``now``, ``mark`` and ``prune``."""
 
 from __future__ import annotations
 
@@ -41,14 +41,18 @@ if TYPE_CHECKING:
     from zetcd.config import Config
 
 _PATH: Final = click.Path(path_type=Path, file_okay=False)
+_DATA_DIR: Final = click.option(
+    "--data-dir", type=_PATH, help="The member's data directory, instead of CONFIG_FILE."
+)
+_WAL_DIR: Final = click.option(
+    "--wal-dir", type=_PATH, help="With --data-dir: the member's log, if it is elsewhere."
+)
 
 
 @click.command("run")
 @click.argument("config_file", type=FILE, required=False)
-@click.option("--data-dir", type=_PATH, help="The member's data directory, instead of CONFIG_FILE.")
-@click.option(
-    "--wal-dir", type=_PATH, help="With --data-dir: the member's log, if it is elsewhere."
-)
+@_DATA_DIR
+@_WAL_DIR
 @click.option("--to", "url", required=True, metavar="URL", help="Where the archive is.")
 @click.option(
     "--every",
@@ -117,6 +121,25 @@ def run_command(**given: Any) -> None:  # noqa: ANN401 - click has checked each 
         done = archive_once(config, store, keys, options)
         revision = f", revision {done.revision}" if done.revision else ""
         click.echo(f"Archived up to entry {done.entry}{revision}")
+
+
+@click.command("end")
+@click.argument("config_file", type=FILE, required=False)
+@_DATA_DIR
+@_WAL_DIR
+def end_command(config_file: Path | None, data_dir: Path | None, wal_dir: Path | None) -> None:
+    """End archiving for good. The archive itself stays as it is.
+
+    Run it beside each member that had an archiver, after stopping that. If their machines are gone, run it beside
+    any running member.
+    """
+    from zetcd.backup.end import end_archiving  # noqa: PLC0415
+
+    with refusing():
+        end_archiving(_member(config_file, data_dir, wal_dir))
+    click.echo(
+        "Archiving has ended for this member, and for its cluster unless another member is archived."
+    )
 
 
 def _member(config_file: Path | None, data_dir: Path | None, wal_dir: Path | None) -> Config:
@@ -270,4 +293,4 @@ def prune_command(
     for_each(source.archives(), prune_one)
 
 
-COMMANDS: Final = (run_command, key_command, now_command, mark_command, prune_command)
+COMMANDS: Final = (run_command, end_command, key_command, now_command, mark_command, prune_command)

@@ -9,9 +9,11 @@ from pathlib import Path
 import msgspec
 
 from zetcd.archive.hold import HOLD_NAME, NOTHING_ARCHIVED, Hold, decode_hold, encode_hold
+from zetcd.archive.memory import MEMORY_DECODER, MEMORY_NAME
 from zetcd.archive.summary import SUMMARY_NAME, Summary
 from zetcd.errors import DataDirMismatch
 from zetcd.runtime.files.durable import FILE_MODE, OSFileSystem
+from zetcd.runtime.files.remembered import read_remembered
 from zetcd.scalars import Index
 
 #: The file has one line, which is shorter.
@@ -33,6 +35,13 @@ def read_hold(path: str) -> Hold | None:
         return NOTHING_ARCHIVED
     finally:
         os.close(descriptor)
+
+
+def waited_seconds(wal_dir: Path, archived: Index, wall_seconds: float) -> float:
+    """Return how long the entry after ``archived`` has waited for the archive, as the member noted before a restart."""
+    memory = read_remembered(wal_dir / MEMORY_NAME, MEMORY_DECODER)
+    is_known = memory.own_index == archived and memory.waits_since
+    return max(0.0, wall_seconds - memory.waits_since) if is_known else 0.0
 
 
 def read_summary(wal_dir: Path) -> Summary | None:

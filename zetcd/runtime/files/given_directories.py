@@ -22,7 +22,7 @@ _OTHERS: Final = 0o077
 #: What a member makes in its directories; the rest is not its own.
 _OWN_NAMES: Final = ("incarnation", "lock", "wal", "db", "member")
 #: What may lie beside it without a meaning to anybody.
-_HARMLESS_NAMES: Final = ("history", "run", "fixtures", "lost+found")
+_HARMLESS_NAMES: Final = ("history", "run", "fixtures", "authorities.json", "lost+found")
 
 
 def take_directory(path: Path, key: str) -> None:

@@ -1,0 +1,32 @@
+"""``zetcd backup end``: tells a member and its cluster that no archiver will follow."""
+
+from __future__ import annotations
+
+from contextlib import closing
+from pathlib import Path
+
+from zetcd.archive.hold import HOLD_NAME
+from zetcd.config import Config
+from zetcd.errors import DataDirMismatch
+from zetcd.runtime.files.archive_hold import ArchiveHold
+from zetcd.supervision.status_query import ask
+
+
+def end_archiving(config: Config) -> None:
+    """Let the member release its log, and the cluster forget its archive unless another member has an archiver.
+
+    Raises:
+        OSError: the member's archiver still runs, or the member must be told and does not answer.
+    """
+    hold = Path(config.wal_dir) / HOLD_NAME
+    was_archived = hold.exists()
+    if was_archived:
+        try:
+            with closing(ArchiveHold(hold.parent)):
+                hold.unlink()
+        except DataDirMismatch:
+            raise OSError("the member's archiver still runs: stop zetcd backup run first") from None
+    reply = ask(config, ends_archiving=True)
+    # A stopped member notices at its next start that the file is gone.
+    if reply.status is None and not was_archived:
+        raise OSError(f"the member must run to tell its cluster ({reply.reason})")

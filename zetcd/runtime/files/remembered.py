@@ -1,0 +1,77 @@
+"""Keeps a small value in a JSON file, for a loop that must never wait for a disk."""
+
+from __future__ import annotations
+
+from collections.abc import Callable
+from contextlib import closing
+from pathlib import Path
+from threading import Thread
+from typing import Final, Generic, TypeVar
+
+import msgspec
+import structlog
+
+from zetcd.runtime.files.durable import OSFileSystem
+
+T = TypeVar("T")
+
+#: The pause after a write that failed.
+_RETRY_SECONDS: Final = 60.0
+
+
+def read_remembered(path: Path, decoder: msgspec.json.Decoder[T]) -> T:
+    """Return the value in a file. A missing or damaged file counts as an empty JSON object."""
+    try:
+        return decoder.decode(path.read_bytes())
+    except (OSError, ValueError, msgspec.MsgspecError):
+        return decoder.decode(b"{}")
+
+
+class Remembered(Generic[T]):
+    """An immutable value that outlives the process. One thread at a time reads or writes its file."""
+
+    def __init__(self, path: Path, decoder: msgspec.json.Decoder[T]) -> None:
+        """Begin to read the file."""
+        self._path = path
+        self._decoder = decoder
+        #: None until the file has been read.
+        self.value: T | None = None
+        #: The value that the file holds.
+        self.stored: T | None = None
+        self._written_at = float("-inf")
+        self._has_failed = False
+        self._thread = _started(self._read)
+
+    def keep(self, value: T, now: float, pause_seconds: float = 0.0) -> None:
+        """Set the value. Call this at intervals: a change is written ``pause_seconds`` after the last write."""
+        self.value = value
+        is_due = now >= self._written_at + (_RETRY_SECONDS if self._has_failed else pause_seconds)
+        if is_due and not self._thread.is_alive() and value != self.stored:
+            self._written_at = now
+            self._thread = _started(lambda: self._write(value))
+
+    def _read(self) -> None:
+        self.stored = self.value = read_remembered(self._path, self._decoder)
+
+    def _write(self, value: T) -> None:
+        files, draft = OSFileSystem(), self._path.with_suffix(".new")
+        try:
+            draft.unlink(missing_ok=True)
+            with closing(files.open(str(draft), is_new=True)) as file:
+                file.pwrite(msgspec.json.encode(value), 0)
+                file.fdatasync()
+            draft.replace(self._path)
+            files.sync_directory(str(self._path.parent))
+        except OSError as error:
+            self._has_failed = True
+            log = structlog.get_logger()
+            log.warning("cannot write a file", file=str(self._path), error=str(error))
+        else:
+            self.stored, self._has_failed = value, False
+
+
+def _started(work: Callable[[], None]) -> Thread:
+    # A disk that hangs must not keep the process from exiting.
+    thread = Thread(target=work, name="remembered", daemon=True)
+    thread.start()
+    return thread

@@ -1,0 +1,118 @@
+"""What the verdict remembers across restarts: that the cluster is archived, and the authorities of certificates."""
+
+from __future__ import annotations
+
+from collections.abc import Iterable, Mapping, Sequence
+from pathlib import Path
+from typing import Final
+
+import msgspec
+
+from zetcd.archive.memory import MEMORY_DECODER, MEMORY_NAME, OwnArchive, advanced
+from zetcd.health.authorities import AUTHORITIES_NAME, Chain, is_continued
+from zetcd.messages.health import ArchiveRecord, NodeCondition
+from zetcd.messages.node import Figure
+from zetcd.runtime.files.remembered import Remembered
+
+#: An archived member that restarts is back sooner than this.
+_UNARCHIVED_SECONDS: Final = 20.0
+#: The progress of the archive is written at most this often.
+_PROGRESS_SECONDS: Final = 10.0
+_CHAINS: Final = "zetcd_certificate_chain_info"
+
+
+class ClusterArchive:
+    """Tells whether the cluster is meant to be archived, and for how long no member has had an archiver."""
+
+    def __init__(self, wal_dir: Path) -> None:
+        """Begin to read what the member remembered."""
+        self.memory = Remembered(wal_dir / MEMORY_NAME, MEMORY_DECODER)
+        self.record = ArchiveRecord()
+        self.unarchived_seconds = 0
+        self._unarchived_since: float | None = None
+        self._is_ended = False
+
+    def end(self) -> None:
+        """Note that an administrator has ended archiving."""
+        self._is_ended = True
+
+    def observe(
+        self,
+        wal_facts: Mapping[str, str] | None,
+        others: Sequence[NodeCondition],
+        now: float,
+        wall_seconds: float,
+    ) -> None:
+        """Take the facts of the wal actor (None unless it is ready), and the reports of the other members."""
+        before, stored = self.memory.value, self.memory.stored
+        if before is None or stored is None or not wal_facts:
+            return
+        own, heard = _own_archive(wal_facts), [each.archive_record for each in others]
+        memory = advanced(before, own, heard, wall_seconds, is_ended=self._is_ended)
+        self.record, self._is_ended = memory.cluster, False
+        is_same_period = memory.cluster.changes == stored.cluster.changes
+        is_progress = is_same_period and (own is None) == (stored.own_index is None)
+        self.memory.keep(memory, now, _PROGRESS_SECONDS if is_progress else 0.0)
+        has_archiver = own is not None or any(each.archive is not None for each in others)
+        self._count(now, is_missed=self.record.is_archived and not has_archiver)
+
+    def _count(self, now: float, *, is_missed: bool) -> None:
+        since = now if self._unarchived_since is None else self._unarchived_since
+        self._unarchived_since = since if is_missed else None
+        is_long = is_missed and now - since >= _UNARCHIVED_SECONDS
+        self.unarchived_seconds = int(now - since) if is_long else 0
+
+
+def _own_archive(facts: Mapping[str, str]) -> OwnArchive | None:
+    if "archived_index" not in facts:
+        return None
+    return OwnArchive(int(facts["archived_index"]), float(facts["archive_lag_seconds"]))
+
+
+class _Authorities(msgspec.Struct, frozen=True):
+    #: The uses of the certificates that have chained to their ``trusted-ca-file``.
+    anchored: frozenset[str] = frozenset()
+
+
+class AuthorityWatch:
+    """Compares each certificate in use with the last one that was accepted.
+
+    A member may be down during a whole planned change. So after a restart, any authority in ``trusted-ca-file``
+    is accepted.
+    """
+
+    def __init__(self, data_dir: Path) -> None:
+        """Begin to read what the member remembered."""
+        self.memory = Remembered(data_dir / AUTHORITIES_NAME, msgspec.json.Decoder(_Authorities))
+        self._accepted: dict[str, Chain] = {}
+        self._changed: set[str] = set()
+
+    def changed(self, samples: Iterable[Figure], now: float) -> tuple[str, ...]:
+        """Return the uses of the certificates that have left their authority, such as ``client cert-file``."""
+        if self.memory.value is None:
+            return ()
+        anchored = self.memory.value.anchored
+        for use, chain in _chains(samples).items():
+            if use in self._accepted:
+                is_accepted = is_continued(self._accepted[use], chain)
+            else:
+                is_accepted = bool(chain.anchors) or not chain.trusted or use not in anchored
+            if is_accepted:
+                self._accepted[use] = chain
+                self._changed.discard(use)
+                anchored = anchored | {use} if chain.anchors else anchored - {use}
+            else:
+                self._changed.add(use)
+        self.memory.keep(_Authorities(anchored), now)
+        return tuple(sorted(self._changed))
+
+
+def _chains(samples: Iterable[Figure]) -> dict[str, Chain]:
+    """Return the chain for each use, unless only some of the gateways have reloaded it so far."""
+    found: dict[str, set[Chain]] = {}
+    for each in samples:
+        if each.name == _CHAINS:
+            listener, file, issuer, anchors, trusted = each.labels
+            chain = Chain(issuer, frozenset(anchors.split()), frozenset(trusted.split()))
+            found.setdefault(f"{listener} {file}", set()).add(chain)
+    return {use: chains.pop() for use, chains in found.items() if len(chains) == 1}
