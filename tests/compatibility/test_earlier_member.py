@@ -10,6 +10,7 @@ import pytest
 from tests.compatibility import released
 from tests.compatibility.record import RELEASES, REVISION
 from tests.integration.cluster import Cluster, Node, assert_same_history, wait_until
+from tests.integration.stores import store_to_open
 from zetcd.apply.tables import Abilities, load_abilities
 from zetcd.client import Client
 from zetcd.errors import NotCapable
@@ -29,7 +30,9 @@ def restart(node: Node, environment: dict[str, str]) -> None:
 
 def stored_version(node: Node, other: Node) -> int:
     """Return the log version that the store of ``node`` has for ``other``."""
-    store = LmdbBackend(node.data_dir / "db", map_bytes=node.config.map_bytes(), readonly=True)
+    store = LmdbBackend(
+        store_to_open(node.config), map_bytes=node.config.map_bytes(), readonly=True
+    )
     with closing(store), store.read() as transaction:
         return load_abilities(transaction).get(other.config.member_id(), Abilities()).log_version
 

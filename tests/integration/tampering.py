@@ -8,6 +8,7 @@ from pathlib import Path
 from msgspec.structs import replace
 
 from tests.integration.cluster import Node
+from tests.integration.stores import store_to_open
 from tests.integration.test_restart_paths import open_wal
 from zetcd.messages.storage import StorageAppend
 from zetcd.mvcc.backend import Table
@@ -17,7 +18,7 @@ from zetcd.runtime.lmdb.backend import LmdbBackend
 
 def change_value(node: Node, value: bytes) -> None:
     """Change the last byte of one record of the history that holds ``value``, and give it a right checksum."""
-    backend = LmdbBackend(Path(node.config.store_dir()), map_bytes=node.config.map_bytes())
+    backend = LmdbBackend(store_to_open(node.config), map_bytes=node.config.map_bytes())
     with closing(backend), backend.write() as transaction:
         table = transaction.table(Table.REV)
         for key, record in table.scan(b"", None):

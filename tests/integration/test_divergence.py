@@ -12,6 +12,7 @@ from pathlib import Path
 import pytest
 
 from tests.integration.cluster import Cluster, Node, client_of, wait_until
+from tests.integration.stores import store_to_open
 from tests.integration.tampering import change_entry, change_value, discard_store
 from tests.integration.test_restart_paths import (
     events,
@@ -73,13 +74,13 @@ def assert_refuses_writes(node: Node) -> None:
 
 
 def has_digest(node: Node) -> bool:
-    store = LmdbBackend(Path(node.config.store_dir()), map_bytes=0, readonly=True)
+    store = LmdbBackend(store_to_open(node.config), map_bytes=0, readonly=True)
     with closing(store), store.read() as transaction:
         return load_digest(transaction, load_state(transaction).consistent_index) is not None
 
 
 def change_digest(node: Node, number: int) -> None:
-    backend = LmdbBackend(Path(node.config.store_dir()), map_bytes=node.config.map_bytes())
+    backend = LmdbBackend(store_to_open(node.config), map_bytes=node.config.map_bytes())
     with closing(backend), backend.write() as transaction:
         state = load_state(transaction)
         digest = RunningDigest(transaction, state.consistent_index)

@@ -18,6 +18,7 @@ import zmq
 
 from tests.integration.cluster import Cluster, Node, assert_same_history, client_of, wait_until
 from tests.integration.load import Writer
+from tests.integration.stores import store_to_open
 from zetcd.client import Client
 from zetcd.errors import ZetcdError
 from zetcd.messages.client import HEADER_BYTES, ClientHello, FrameType, pack_frame, unpack_header
@@ -269,7 +270,7 @@ def test_what_a_dead_reader_held_is_free_again(
 
 def pids_in_transaction(node: Node) -> set[int]:
     """Return the processes that hold a read transaction of a node's store."""
-    directory = Path(node.config.store_dir())
+    directory = store_to_open(node.config)
     with lmdb.open(str(directory), readonly=True, create=False, max_dbs=0) as environment:
         lines = environment.readers().splitlines()[1:]
     rows = [line.split() for line in lines]

@@ -15,6 +15,7 @@ from pathlib import Path
 import pytest
 
 from tests.integration.cluster import PATIENCE_SECONDS, Node, wait_until
+from tests.integration.stores import store_home
 from tests.ports import free_ports
 from zetcd.apply.auth_tables import AuthTables
 from zetcd.client import Client
@@ -22,6 +23,7 @@ from zetcd.errors import CannotEncrypt, ExitCode, ZetcdError
 from zetcd.keys.encryption import KEY_FILE_VARIABLE, key_name, read_keys
 from zetcd.messages.kv import PutRequest
 from zetcd.runtime.lmdb.backend import LmdbBackend
+from zetcd.runtime.lmdb.memory_directory import default_bases, memory_directories
 
 pytestmark = [pytest.mark.integration, pytest.mark.timeout(600)]
 
@@ -47,7 +49,14 @@ class Stage:
             self.search()
 
     def search(self):
-        for folder, _, names in os.walk(self.members):
+        in_memory = [
+            each
+            for each, disk in memory_directories(default_bases())
+            if disk.is_relative_to(self.members)
+        ]
+        for folder, _, names in (
+            each for top in (self.members, *in_memory) for each in os.walk(top)
+        ):
             for path in (Path(folder, name) for name in names):
                 with contextlib.suppress(OSError):
                     content = path.read_bytes()
@@ -79,7 +88,7 @@ class Stage:
     def note_token_key(self, node):
         """Search for the key that signs the tokens of a stopped member, too."""
         keys = read_keys(str(self.key_file))
-        store = Path(node.config.store_dir())
+        store = store_home(node.config)
         backend = LmdbBackend(store, map_bytes=0, readonly=True, has_writer=False, keys=keys)
         with contextlib.closing(backend), backend.read() as transaction:
             token_key = AuthTables(transaction).state().token_key

@@ -11,6 +11,7 @@ from pathlib import Path
 import pytest
 
 from tests.integration.cluster import Cluster, Node, wait_until
+from tests.integration.stores import store_home
 from tests.integration.test_restart_paths import (
     frequent,
     grow_until_released,
@@ -107,7 +108,7 @@ def test_a_leader_without_store_and_checkpoints_gets_a_snapshot_and_keeps_its_lo
         os.kill(node.actor("snapshot-0").pid, signal.SIGSTOP)
         for path in Path(node.config.snapshot_dir()).glob("*.checkpoint"):
             overwrite(path, 100, b"damaged")
-        Path(node.config.store_dir(), "data.mdb").unlink()
+        (store_home(node.config) / "data.mdb").unlink()
 
     assert_repairs(cluster, node, "store", damage)
     assert log_id(node) == before
@@ -159,15 +160,14 @@ def test_damage_to_the_small_files_costs_nothing(cluster: Cluster) -> None:
 
 def test_a_member_gives_up_at_the_fourth_damage(cluster: Cluster) -> None:
     node, other = cluster.followers()
-    tables = Path(node.config.store_dir(), "data.mdb")
     for count in range(repairs(node, "store"), repairs(node, "store") + 3):
         node.kill()
-        tables.write_bytes(b"no store" * 4096)
+        (store_home(node.config) / "data.mdb").write_bytes(b"no store" * 4096)
         node.start()
         wait_until(lambda count=count: repairs(node, "store") > count, "it is repaired")
     wait_until(lambda: other.status().verdict.status is Status.WARNING, "the others are warned")
     processes = node.processes()
-    tables.unlink()
+    (store_home(node.config) / "data.mdb").unlink()
     assert node.wait_exit(processes) == ExitCode.CORRUPTION
     wait_until(lambda: "member-gave-up" in findings(other), "the verdict says so")
     code, said = node.run_refused()

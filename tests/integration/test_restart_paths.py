@@ -15,6 +15,7 @@ import pytest
 
 from tests.integration.cluster import Cluster, Node, assert_same_history, wait_until
 from tests.integration.load import Writer
+from tests.integration.stores import store_home
 from zetcd.client import Client
 from zetcd.errors import ExitCode, ZetcdError
 from zetcd.messages.kv import KeyValue
@@ -129,7 +130,7 @@ def grow_until_released(node: Node, endpoint: str = "") -> None:
 
 def pretend_reboot(node: Node) -> None:
     """Make the store look as if another boot of the machine had written it, and damage it."""
-    store = Path(node.config.store_dir())
+    store = store_home(node.config)
     (store / "trust").write_text("00000000-0000-0000-0000-000000000000", encoding="ascii")
     tables = bytearray((store / "data.mdb").read_bytes())
     tables[8192:12288] = bytes(4096)
@@ -225,7 +226,7 @@ def test_a_store_that_loses_pages_while_the_member_runs_is_rebuilt(node: Node) -
     """Whoever reads them dies of SIGBUS; the member goes on with what checkpoint and log have."""
     grow_until_released(node)
     before = settled_content(node)
-    with (Path(node.config.store_dir()) / "data.mdb").open("r+b") as file:
+    with (store_home(node.config) / "data.mdb").open("r+b") as file:
         file.truncate(16_384)
 
     def is_rebuilt() -> bool:

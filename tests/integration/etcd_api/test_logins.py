@@ -45,6 +45,7 @@ from tests.integration.etcd_api.auth_ways import (
     Who,
 )
 from tests.integration.etcd_api.stubs import refusal
+from tests.integration.stores import store_to_open
 from zetcd.apply.auth_tables import AuthTables
 from zetcd.errors import UserEmpty
 from zetcd.gateway.etcd.proto import health_pb2
@@ -223,7 +224,7 @@ def test_nobody_fills_the_store_without_the_right_to_write(scene: Scene, way: Wa
 
 def token_key(node: Node) -> bytes:
     """Return the key that signs tokens."""
-    backend = LmdbBackend(Path(node.config.store_dir()), map_bytes=0, readonly=True)
+    backend = LmdbBackend(store_to_open(node.config), map_bytes=0, readonly=True)
     with closing(backend), backend.read() as transaction:
         return AuthTables(transaction).state().token_key
 

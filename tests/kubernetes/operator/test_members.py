@@ -7,7 +7,6 @@ import pytest
 from tests.kubernetes.operator.managed import NEXT_VERSION, install_chart
 from tests.kubernetes.operator.witness import is_ending, mark
 from tests.kubernetes.rig.waiting import until
-from zetcd.operator.names import DATA_PATH
 
 pytestmark = pytest.mark.kubernetes
 
@@ -32,8 +31,8 @@ def seconds_until_served(pod):
 def test_a_member_repairs_its_store_in_its_pod_and_on_its_volume(main, writer):
     client = started(main, writer)
     pods, members = main.uids(), main.members()
-    zero = ("dd", "if=/dev/zero", f"of={DATA_PATH}/db/data.mdb", "bs=4096", "seek=2", "count=2000")
-    main.kubectl("exec", "main-1", "--", *zero, "conv=notrunc")
+    zero = 'dd if=/dev/zero of="$(ls /dev/shm/zetcd-store-*/db/data.mdb)" bs=4096 seek=2 count=2000'
+    main.kubectl("exec", "main-1", "--", "sh", "-c", f"{zero} conv=notrunc")
     report = ("exec", "main-0", "--", "sh", "-c", "zetcdctl status || true")
     until(lambda: "main-1 has repaired damage" in main.kubectl(*report), "the repair")
     main.await_ready()

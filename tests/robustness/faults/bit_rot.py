@@ -21,6 +21,7 @@ from tests.robustness.faults.fault import Fault, Stage
 from zetcd.client import Client, put
 from zetcd.health import Status
 from zetcd.messages.kv import TxnRequest
+from zetcd.runtime.lmdb.trust import memory_dir_of
 
 _SETTINGS: Final = """
 corrupt-check-time = "1s"
@@ -30,6 +31,8 @@ batch-bytes-max = 4096
 [wal]
 segment-bytes = 262144
 """
+#: Encrypted runs keep the store on the disk, so that both of its places are damaged.
+_ON_DISK: Final = '[apply]\nstore-location = "disk"\n'
 #: Keys that are written once, and that no client reads: only the scrubber comes across their damage.
 _COLD_KEYS: Final = 400
 _COLD_SIZES: Final = (10, 10, 10, 100, 100, 100, 100, 500, 3_000, 9_000)
@@ -101,6 +104,10 @@ def _files(directory: Path) -> list[Path]:
     return sorted(each for each in directory.rglob("*") if each.is_file())
 
 
+def _store_parent(data_dir: Path) -> Path:
+    return memory_dir_of(data_dir / "db") or data_dir
+
+
 def _is_small(path: Path) -> bool:
     return not any(path.match(pattern) for pattern in _TARGETS if pattern)
 
@@ -117,7 +124,8 @@ def harm_anything(directory: Path, rng: random.Random) -> dict[Path, str]:
     while len(done) < count:
         [pattern] = rng.choices(list(_TARGETS), list(_TARGETS.values()))
         [harm] = rng.choices([_flip, _zero, _misplace, _cut, _remove], [3, 3, 3, 1, 1])
-        found = sorted(directory.glob(pattern)) if pattern else filter(_is_small, _files(directory))
+        parent = _store_parent(directory) if pattern.startswith("db/") else directory
+        found = sorted(parent.glob(pattern)) if pattern else filter(_is_small, _files(directory))
         # A running member replaces files. What is drawn next does not depend on what there is.
         own = random.Random(rng.random())
         with contextlib.suppress(FileNotFoundError, IndexError):
@@ -129,7 +137,7 @@ def harm_anything(directory: Path, rng: random.Random) -> dict[Path, str]:
 
 def harm_index(directory: Path, _rng: random.Random) -> dict[Path, str]:
     """Flip one bit of a key in the index, so that the keys stay in order. Its entry begins with 0xFF."""
-    path = directory / "db" / "data.mdb"
+    path = _store_parent(directory) / "db" / "data.mdb"
     for match in re.finditer(rb"cold/0009(?=\xff\xff)", path.read_bytes()):
         _write(path, match.end() - 1, b";")
     return {path: "a bit of a key in the index flips"}
@@ -162,7 +170,7 @@ class BitRot(Fault):
         if self._key_file is None:
             return ArenaSetting(extra=_SETTINGS)
         self._key_file.write_bytes(base64.b64encode(b"k" * 32))
-        return ArenaSetting(extra=f'encryption-key-file = "{self._key_file}"{_SETTINGS}')
+        return ArenaSetting(extra=f'encryption-key-file = "{self._key_file}"{_SETTINGS}{_ON_DISK}')
 
     def prepare(self, arena: Arena) -> None:
         """Wait for checksums and encryption, and write values of all formats."""
@@ -208,7 +216,7 @@ class BitRot(Fault):
             shutil.rmtree(parent / "damaged", ignore_errors=True)
         done = harm(node.data_dir, random.Random(seed))
         stage.strikes += 1
-        what = "; ".join(f"{path.relative_to(node.data_dir)}: {how}" for path, how in done.items())
+        what = "; ".join(f"{path.parent.name}/{path.name}: {how}" for path, how in done.items())
         self._say(f"seed {seed}: {node.name}, {state}: {what}")
         if not node.is_running:
             node.start()

@@ -55,7 +55,8 @@ class DiskFull(Fault):
                 data_dir.mkdir(mode=0o700, parents=True)
                 path = data_dir / "db"
             self._mounts.append(Tmpfs(path, _DISK_BYTES))
-        return ArenaSetting(extra=_SMALL_SEGMENTS, extra_of=wal_dirs)
+        on_disk = "" if self.what == "log" else '\n[apply]\nstore-location = "disk"\n'
+        return ArenaSetting(extra=_SMALL_SEGMENTS + on_disk, extra_of=wal_dirs)
 
     def inject(self, stage: Stage) -> None:
         node = stage.victim(self.role)

@@ -13,6 +13,7 @@ from typing import Final
 import lmdb
 import psutil
 
+from tests.integration.stores import store_home, store_to_open
 from tests.robustness.arena import ArenaNode, ArenaSetting
 from tests.robustness.faults.fault import RECOVERY_SECONDS_MAX, Fault, Stage
 from zetcd.client import Client
@@ -146,7 +147,7 @@ class StopReader(Fault):
     def inject(self, stage: Stage) -> None:
         node = stage.victim("leader")
         pid = node.actor(self.actor).pid
-        file = Path(node.config.store_dir()) / "data.mdb"
+        file = store_home(node.config) / "data.mdb"
         with _Readers(node.endpoint):
             has_stopped = _stop_in_transaction(stage, node, pid)
         if not has_stopped:
@@ -208,7 +209,7 @@ def _stop_in_transaction(stage: Stage, node: ArenaNode, pid: int) -> bool:
 
 def _pids_in_transaction(node: ArenaNode) -> set[int]:
     """Return the processes that hold a read transaction of a node's store."""
-    environment = lmdb.open(node.config.store_dir(), readonly=True, max_dbs=16, lock=True)
+    environment = lmdb.open(str(store_to_open(node.config)), readonly=True, max_dbs=16, lock=True)
     try:
         text = environment.readers()
     finally:

@@ -26,13 +26,10 @@ from zetcd.config import Config
 from zetcd.errors import ConfigError, Problem
 from zetcd.runtime.lmdb.places import Places
 from zetcd.runtime.lmdb.trust import is_tmpfs
-from zetcd.runtime.processes.memory import Memory
 
 _PREFIX: Final = "zetcd-store-"
 _OWNER_NAME: Final = "owner"
 _SHARED_MEMORY: Final = Path("/dev/shm")  # noqa: S108 - directories there are private, with random names
-#: Container runtimes mount a /dev/shm of this size if nobody has asked for one.
-_CONTAINER_DEFAULT_BYTES: Final = 64 * 1024 * 1024
 
 
 @contextmanager
@@ -61,7 +58,7 @@ def with_memory_directory(config: Config) -> Iterator[Config]:
         (directory / _OWNER_NAME).unlink(missing_ok=True)
         (directory / _OWNER_NAME).symlink_to(disk)
         try:
-            yield replace(_without_unplanned_memory(config, base), memory_dir=str(directory))
+            yield replace(config, memory_dir=str(directory))
         finally:
             if not Places(directory, disk, Path(config.wal_dir)).is_in_memory():
                 shutil.rmtree(directory, ignore_errors=True)
@@ -131,15 +128,6 @@ def _base_of(config: Config) -> Path | None:
         mend = 'mount a tmpfs there, or write "auto" or "disk"'
         raise ConfigError(problems=[Problem("apply.store-location", repr(location), why, mend)])
     return Path(location)
-
-
-def _without_unplanned_memory(config: Config, base: Path) -> Config:
-    """Keep the store on the disk in a container that has neither a memory limit nor a volume for it."""
-    tmpfs = os.statvfs(base)
-    is_default = 0 < tmpfs.f_blocks * tmpfs.f_frsize <= _CONTAINER_DEFAULT_BYTES
-    if config.apply.store_location == "auto" and is_default and not Memory().is_limited():
-        return replace(config, apply=replace(config.apply, store_location="disk"))
-    return config
 
 
 def _is_usable(base: Path) -> bool:

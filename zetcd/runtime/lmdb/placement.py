@@ -33,6 +33,8 @@ _OLD_INFIX: Final = ".replaced-"
 _REFUSED_NAME: Final = "refused"
 #: An empty store and its lock file need about this much.
 _STORE_BYTES_MIN: Final = 256 * 1024
+#: Container runtimes mount a /dev/shm of this size if nobody has asked for one.
+_CONTAINER_DEFAULT_BYTES: Final = 64 * 1024 * 1024
 
 
 def replaced_stores(directory: Path) -> list[Path]:
@@ -91,7 +93,7 @@ class MemoryPlacement(Placement):
         """Touch nothing yet; ``memory`` stands for the limits of this process."""
         super().__init__(places.disk)
         self.places = places
-        self._is_wanted = config.apply.store_location != "disk"
+        self._location = config.apply.store_location
         self._reserved_bytes = reserve_bytes(config)
         self._memory = memory or Memory()
         self._copy = places.memory_dir / "db.copy"
@@ -103,15 +105,22 @@ class MemoryPlacement(Placement):
 
     def budget(self, held_bytes: int) -> Budget:
         """Return the budget of this moment."""
-        if self._is_wanted:
-            with suppress(FileNotFoundError):
-                tmpfs = os.statvfs(self.places.memory_dir)
-                free = self._memory.free_bytes(held_bytes)
-                room = tmpfs.f_bavail * tmpfs.f_frsize + held_bytes if tmpfs.f_blocks else free
-                return budget_of(
-                    free_bytes=free, reserved_bytes=self._reserved_bytes, tmpfs_bytes=room
-                )
-        return Budget(0, 0)
+        try:
+            tmpfs = os.statvfs(self.places.memory_dir)
+        except FileNotFoundError:
+            return Budget(0, 0)
+        if not self._may_use(tmpfs):
+            return Budget(0, 0)
+        free = self._memory.free_bytes(held_bytes)
+        room = tmpfs.f_bavail * tmpfs.f_frsize + held_bytes if tmpfs.f_blocks else free
+        return budget_of(free_bytes=free, reserved_bytes=self._reserved_bytes, tmpfs_bytes=room)
+
+    def _may_use(self, tmpfs: os.statvfs_result) -> bool:
+        """Nobody has planned the memory of a container that has neither a limit nor a volume for the store."""
+        if self._location != "auto":
+            return self._location != "disk"
+        is_default = tmpfs.f_blocks * tmpfs.f_frsize == _CONTAINER_DEFAULT_BYTES
+        return not is_default or self._memory.is_limited()
 
     def admits_copy(self, copy_bytes: int) -> bool:
         """Return whether a copy would be made in memory."""
