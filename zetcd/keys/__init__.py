@@ -2,6 +2,7 @@
 
 Files
     agreement   which key encrypts the store and the log
+    authority   makes authorities and signs certificates
     curve       the key pairs of native clients and members
     encryption  encrypts what goes to disk
     unreadable  the advice for a file that cannot be read

@@ -60,6 +60,14 @@ class KeyPair:
         public, secret = zmq.curve_keypair()
         return cls(public, secret, name)
 
+    def secret_line(self) -> str:
+        """Return the line of the secret key's file."""
+        return f"{_SECRET} {_text(self.secret)} {self.name}\n"
+
+    def public_line(self) -> str:
+        """Return the line for a file of public keys."""
+        return f"{_PUBLIC} {_text(self.public)} {self.name}\n"
+
 
 class KeyOwner(NamedTuple):
     """Whose key encrypts a connection."""
@@ -93,12 +101,8 @@ def write_keys(directory: Path, name: str) -> tuple[Path, Path]:
     for file in (secret, public):
         if file.exists():
             raise UnusableKeys(str(file), "is there already", "name another directory with --dir")
-    _write(
-        secret,
-        0o600,
-        f"# Whoever has this file is {name}.\n{_SECRET} {_text(pair.secret)} {name}\n",
-    )
-    _write(public, 0o644, f"{_PUBLIC} {_text(pair.public)} {name}\n")
+    _write(secret, 0o600, f"# Whoever has this file is {name}.\n{pair.secret_line()}")
+    _write(public, 0o644, pair.public_line())
     return secret, public
 
 

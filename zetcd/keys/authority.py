@@ -1,0 +1,159 @@
+"""Makes certificate authorities and the certificates that they sign, for the operator and for ``zetcd init``.
+
+All certificates pass strict verification, which Python 3.13 turns on by default.
+"""
+
+from __future__ import annotations
+
+import ipaddress
+from collections.abc import Sequence
+from contextlib import suppress
+from datetime import UTC, datetime
+from typing import Final, NamedTuple, TypeAlias
+
+from cryptography import x509
+from cryptography.hazmat.primitives import hashes, serialization
+from cryptography.hazmat.primitives.asymmetric import ec
+from cryptography.x509.oid import ExtendedKeyUsageOID, NameOID
+
+PrivateKey: TypeAlias = ec.EllipticCurvePrivateKey
+
+#: Certificates are valid this long before they are made, for clocks that differ.
+_BACKDATE_SECONDS: Final = 3600
+_SIGNS_CERTIFICATES: Final = x509.KeyUsage(
+    digital_signature=False,
+    content_commitment=False,
+    key_encipherment=False,
+    data_encipherment=False,
+    key_agreement=False,
+    key_cert_sign=True,
+    crl_sign=True,
+    encipher_only=False,
+    decipher_only=False,
+)
+
+
+class Pair(NamedTuple):
+    """A certificate and its private key."""
+
+    certificate: x509.Certificate
+    key: PrivateKey
+
+
+class Subject(NamedTuple):
+    """The holder of a certificate, and what it may use the certificate for."""
+
+    common_name: str
+    #: Names and addresses under which it is a server; empty if it is no server.
+    hosts: Sequence[str] = ()
+    is_client: bool = True
+
+
+def new_key() -> PrivateKey:
+    """Return a random key on the curve P-256."""
+    return ec.generate_private_key(ec.SECP256R1())
+
+
+def new_authority(common_name: str, now: float, expires: float) -> Pair:
+    """Return a self-signed authority that cannot have intermediate ones."""
+    key, subject = new_key(), _name(common_name)
+    builder = (
+        _builder(subject, subject, key, now, expires)
+        .add_extension(x509.BasicConstraints(ca=True, path_length=0), critical=True)
+        .add_extension(_SIGNS_CERTIFICATES, critical=True)
+    )
+    return Pair(builder.sign(key, hashes.SHA256()), key)
+
+
+def issue(issuer: Pair, subject: Subject, key: PrivateKey, now: float, expires: float) -> Pair:
+    """Return a certificate for ``key``, signed by ``issuer``."""
+    usages = [ExtendedKeyUsageOID.SERVER_AUTH] if subject.hosts else []
+    usages += [ExtendedKeyUsageOID.CLIENT_AUTH] if subject.is_client else []
+    extensions: list[x509.ExtensionType] = [
+        x509.ExtendedKeyUsage(usages),
+        x509.AuthorityKeyIdentifier.from_issuer_public_key(issuer.key.public_key()),
+    ]
+    if subject.hosts:
+        extensions.append(x509.SubjectAlternativeName(map(_general_name, subject.hosts)))
+    builder = _builder(_name(subject.common_name), issuer.certificate.subject, key, now, expires)
+    for each in extensions:
+        builder = builder.add_extension(each, critical=False)
+    return Pair(builder.sign(issuer.key, hashes.SHA256()), key)
+
+
+def load_key(pem: bytes) -> PrivateKey:
+    """Return the key in ``pem``; raises `ValueError` if there is none of our kind."""
+    with suppress(TypeError):  # It has a password.
+        key = serialization.load_pem_private_key(pem, None)
+        if isinstance(key, PrivateKey):
+            return key
+    raise ValueError("it is not an unencrypted elliptic-curve key")
+
+
+def load_pair(certificate: bytes, key: bytes) -> Pair:
+    """Return the pair in two PEM texts; raises `ValueError` unless they belong together."""
+    pair = Pair(x509.load_pem_x509_certificate(certificate), load_key(key))
+    if pair.key.public_key() != pair.certificate.public_key():
+        raise ValueError("the key does not belong to the certificate")
+    return pair
+
+
+def certificate_pem(certificate: x509.Certificate) -> bytes:
+    """Return the content of a certificate's file."""
+    return certificate.public_bytes(serialization.Encoding.PEM)
+
+
+def key_pem(key: PrivateKey) -> bytes:
+    """Return the content of a private key's file."""
+    form = (serialization.Encoding.PEM, serialization.PrivateFormat.PKCS8)
+    return key.private_bytes(*form, serialization.NoEncryption())
+
+
+def public_key_pem(key: PrivateKey) -> bytes:
+    """Return the content of the file with the public half of ``key``."""
+    form = (serialization.Encoding.PEM, serialization.PublicFormat.SubjectPublicKeyInfo)
+    return key.public_key().public_bytes(*form)
+
+
+def expiry(certificate: x509.Certificate) -> float:
+    """Return when a certificate expires, in seconds since 1970."""
+    return certificate.not_valid_after_utc.timestamp()
+
+
+def hosts_of(certificate: x509.Certificate) -> tuple[str, ...]:
+    """Return the names and addresses for which a certificate is valid, sorted."""
+    values = (each.value for each in certificate.extensions)
+    lists = (each for each in values if isinstance(each, x509.SubjectAlternativeName))
+    return tuple(sorted(str(name.value) for each in lists for name in each))
+
+
+def common_name_of(name: x509.Name) -> str:
+    """Return the common name of a subject or an issuer; empty if it has none."""
+    return "".join(str(each.value) for each in name.get_attributes_for_oid(NameOID.COMMON_NAME))
+
+
+def _builder(
+    subject: x509.Name, issuer: x509.Name, key: PrivateKey, now: float, expires: float
+) -> x509.CertificateBuilder:
+    return (
+        x509.CertificateBuilder(
+            issuer_name=issuer,
+            subject_name=subject,
+            public_key=key.public_key(),
+            serial_number=x509.random_serial_number(),
+        )
+        .not_valid_before(datetime.fromtimestamp(int(now) - _BACKDATE_SECONDS, UTC))
+        .not_valid_after(datetime.fromtimestamp(int(expires), UTC))
+        .add_extension(x509.SubjectKeyIdentifier.from_public_key(key.public_key()), critical=False)
+    )
+
+
+def _name(common_name: str) -> x509.Name:
+    return x509.Name([x509.NameAttribute(NameOID.COMMON_NAME, common_name)])
+
+
+def _general_name(host: str) -> x509.GeneralName:
+    try:
+        return x509.IPAddress(ipaddress.ip_address(host))
+    except ValueError:
+        return x509.DNSName(host)
