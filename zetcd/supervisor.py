@@ -307,6 +307,9 @@ class Supervisor:
             str(each): self._facts_if_ready(each) for each in gateway_addresses(self._config)
         }
         self._health.note_gateways(gateways, now)
+        others = [each.condition for each in view.reports]
+        wal_facts = self._facts_if_ready(Address(ActorRole.WAL))
+        self._health.archive.observe(wal_facts, others, now, time.time())
         condition = self._health.viewed(
             view, samples, restarts, now, details, traffic=self._traffic.viewed(view, now)
         )
@@ -512,6 +515,8 @@ class Supervisor:
     def _asked(self, request: ControlRequest) -> NodeStatus:
         if request.archives_every > 0:
             self._health.archiver.polled(request.archives_every, self._clock.now())
+        if request.ends_archiving:
+            self._health.archive.end()
         if request.replicator is not None:
             self._health.replicator.reported(request.replicator, self._clock.now())
         return self.status()

@@ -176,6 +176,11 @@ _TABLE: Final = (
         exponential(0.0001, 2, 16),
         "task",
     ),
+    _gauge(
+        "zetcd_certificate_chain_info",
+        "Digests of a certificate's last issuer, of the trusted authorities it chains to, and of all trusted ones.",
+        "listener", "file", "issuer", "anchors", "trusted",
+    ),
     _gauge("zetcd_certificate_expiry_time_seconds", "Expiry of a certificate in use, since 1970.", "listener", "file"),
     _gauge("zetcd_certificate_info", "A certificate in use; 16 per file at most.", "listener", "file", "sha256"),
     _gauge("zetcd_encryption_members_without_key", "Members whose missing key keeps the log unencrypted."),

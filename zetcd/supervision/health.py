@@ -25,6 +25,7 @@ from zetcd.metrics import sample
 from zetcd.runtime.files.archive_hold import read_summary
 from zetcd.runtime.files.background import LatestResult
 from zetcd.supervision.evidence import ArchiverWatch, GatewayFailures, ReplicatorWatch
+from zetcd.supervision.memory import AuthorityWatch, ClusterArchive
 from zetcd.supervision.service import service_of
 
 _ALARMS: Final = "etcd_debugging_server_alarms"
@@ -69,6 +70,8 @@ class NodeHealth:
         self.repair = RepairCondition()
         self.archive_summary = LatestResult(partial(read_summary, Path(config.wal_dir)), None)
         self.archiver = ArchiverWatch(self.archive_summary)
+        self.archive = ClusterArchive(Path(config.wal_dir))
+        self._authorities = AuthorityWatch(Path(config.data_dir))
         self.replicator = ReplicatorWatch()
 
     def note_gateways(self, gateways: Mapping[str, Mapping[str, str] | None], now: float) -> None:
@@ -110,6 +113,9 @@ class NodeHealth:
             compared_time=next((int(each.value) for each in samples if each.name == _COMPARED), 0),
             standby=self.replicator.condition(phase, now),
             repair=self.repair,
+            archive_record=self.archive.record,
+            unarchived_seconds=self.archive.unarchived_seconds,
+            changed_authorities=self._authorities.changed(samples, now),
         )
         self._view = (replace(view, own=replace(view.own, condition=condition)), now)
         return None if condition == view.own.condition else condition

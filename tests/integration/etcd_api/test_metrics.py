@@ -33,6 +33,7 @@ OF_TROUBLE = {
     # `launcher/test_tls.py` looks at it: there is none without TLS.
     "zetcd_certificate_expiry_time_seconds",
     "zetcd_certificate_info",
+    "zetcd_certificate_chain_info",
     "zetcd_encryption_members_without_key",
     "etcd_debugging_mvcc_slow_watcher_total",
     "etcd_debugging_server_alarms",
@@ -89,6 +90,7 @@ WITHOUT_SERIES = {
     "zetcd_audit_lines_total",
     "zetcd_certificate_expiry_time_seconds",
     "zetcd_certificate_info",
+    "zetcd_certificate_chain_info",
     "zetcd_encryption_members_without_key",
 }
 

@@ -231,6 +231,12 @@ def test_certificates_are_revoked_and_renewed_while_it_runs(
 
     wait_until(is_served, "the new certificate is used")
 
+    def is_warned_of() -> bool:
+        with urllib.request.urlopen(f"{secured.metrics_url}/health/cluster", timeout=60) as answer:
+            return b"certificate-authority-changed" in answer.read()
+
+    wait_until(is_warned_of, "the verdict names the changed authority")
+
 
 def test_a_certificate_of_its_own(tmp_path: Path) -> None:
     arguments, (url,) = cluster_arguments("https", size=1)

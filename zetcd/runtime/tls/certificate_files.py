@@ -7,7 +7,7 @@ import warnings
 from collections.abc import Iterator
 from contextlib import suppress
 from pathlib import Path
-from typing import Final, NamedTuple
+from typing import TYPE_CHECKING, Final, NamedTuple
 
 import structlog
 
@@ -15,6 +15,9 @@ from zetcd.config import TransportSecurity
 from zetcd.config.rules import key_of
 from zetcd.messages.node import Figure
 from zetcd.metrics import sample
+
+if TYPE_CHECKING:
+    from cryptography.x509 import Certificate
 
 _PEM: Final = re.compile(rb"-----BEGIN CERTIFICATE-----[^-]+-----END CERTIFICATE-----")
 _FILES: Final = ("cert_file", "client_cert_file", "trusted_ca_file")
@@ -32,6 +35,7 @@ class Summary(NamedTuple):
     is_weak: bool
     #: Of its DER form, in hexadecimal.
     sha256: str
+    certificate: Certificate
 
 
 def summaries(content: bytes) -> list[Summary]:
@@ -54,15 +58,17 @@ def summaries(content: bytes) -> list[Summary]:
             is_weak = isinstance(key, rsa.RSAPublicKey) and key.key_size < _RSA_BITS_MIN
             expires_at = certificate.not_valid_after_utc.timestamp()
             digest = certificate.fingerprint(hashes.SHA256()).hex()
-            found.append(Summary(certificate.subject.public_bytes(), expires_at, is_weak, digest))
+            subject = certificate.subject.public_bytes()
+            found.append(Summary(subject, expires_at, is_weak, digest, certificate))
     return found
 
 
 def certificate_metrics(security: TransportSecurity, listener: str) -> tuple[Figure, ...]:
     """Return each file's certificates, and when the first expires; a successor of the same name counts for one."""
     samples: list[Figure] = []
-    for setting, _, found in _files(security):
-        latest = {each.subject: each.expires_at for each in sorted(found)}
+    files = {setting: found for setting, _, found in _files(security)}
+    for setting, found in files.items():
+        latest = dict(sorted((each.subject, each.expires_at) for each in found))
         if latest:
             name = "zetcd_certificate_expiry_time_seconds"
             samples.append(sample(name, min(latest.values()), listener, setting))
@@ -70,7 +76,21 @@ def certificate_metrics(security: TransportSecurity, listener: str) -> tuple[Fig
         samples += (
             sample("zetcd_certificate_info", 1, listener, setting, each) for each in digests
         )
-    return tuple(samples)
+    return (*samples, *_chain_metrics(files, listener))
+
+
+def _chain_metrics(files: dict[str, list[Summary]], listener: str) -> Iterator[Figure]:
+    from zetcd.runtime.tls.chains import chain_labels  # noqa: PLC0415 - loads cryptography
+
+    trusted = [each.certificate for each in files.get("trusted-ca-file", ())]
+    for setting in ("cert-file", "client-cert-file"):
+        if shown := [each.certificate for each in files.get(setting, ())]:
+            try:
+                with warnings.catch_warnings(action="ignore"):
+                    labels = chain_labels(shown, trusted)
+            except (ValueError, TypeError, KeyError):
+                continue  # Only OpenSSL can parse it.
+            yield sample("zetcd_certificate_chain_info", 1, listener, setting, *labels)
 
 
 def expiry_of(security: TransportSecurity) -> float:

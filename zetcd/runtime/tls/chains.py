@@ -1,0 +1,62 @@
+"""Follows a member's own certificate to its authorities, for `zetcd.health.authorities`.
+
+Only names and signatures are checked: the result explains failures to people, and admits no connection.
+"""
+
+from __future__ import annotations
+
+import hashlib
+from collections.abc import Sequence
+from typing import Final
+
+from cryptography import x509
+from cryptography.exceptions import InvalidSignature, UnsupportedAlgorithm
+from cryptography.hazmat.primitives.serialization import Encoding, PublicFormat
+
+#: A system's bundle has hundreds of authorities, which are not all reported.
+_LISTED_MAX: Final = 16
+
+
+def chain_labels(
+    shown: Sequence[x509.Certificate], trusted: Sequence[x509.Certificate]
+) -> tuple[str, str, str]:
+    """Return the digests of the last issuer, of the trusted authorities that are reached, and of all trusted ones."""
+    chain = [shown[0]]
+    for certificate in chain:
+        issuers = (each for each in (*shown, *trusted) if _has_issued(each, certificate))
+        chain.extend(each for each in issuers if each not in chain)
+    anchors = {_authority_id(each) for each in chain if each in trusted}
+    listed = anchors | {_authority_id(each) for each in trusted[:_LISTED_MAX]}
+    return _issuer_id(chain[-1]), " ".join(sorted(anchors)), " ".join(sorted(listed))
+
+
+def _has_issued(authority: x509.Certificate, certificate: x509.Certificate) -> bool:
+    try:
+        certificate.verify_directly_issued_by(authority)
+    except (ValueError, TypeError, InvalidSignature, UnsupportedAlgorithm):
+        return False
+    return True
+
+
+def _authority_id(authority: x509.Certificate) -> str:
+    """Return a digest that stays the same when an authority is renewed with its key."""
+    key = authority.public_key().public_bytes(Encoding.DER, PublicFormat.SubjectPublicKeyInfo)
+    return _digest(authority.subject.public_bytes() + key)
+
+
+def _issuer_id(certificate: x509.Certificate) -> str:
+    """Return a digest of all that a certificate says about its issuer."""
+    try:
+        named = certificate.extensions.get_extension_for_class(x509.AuthorityKeyIdentifier)
+        key_id = named.value.key_identifier or b""
+    except x509.ExtensionNotFound:
+        is_root = certificate.issuer == certificate.subject
+        own = x509.SubjectKeyIdentifier.from_public_key(certificate.public_key())
+        key_id = own.digest if is_root else b""
+    except (ValueError, x509.DuplicateExtension, x509.UnsupportedGeneralNameType):
+        key_id = b""
+    return _digest(certificate.issuer.public_bytes() + key_id)
+
+
+def _digest(content: bytes) -> str:
+    return hashlib.sha256(content).hexdigest()[:12]
