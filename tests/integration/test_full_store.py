@@ -86,6 +86,7 @@ def test_writes_come_back_by_what_is_printed_and_only_readers_see_prefixes(tmp_p
             top = eventually(
                 lambda: root(*printed(status, "top")), lambda text: "limit set user batch" in text
             )
+            assert "The largest writer to the store is user batch" in top
             root(*printed(top, "limit set"))
         largest = re.search(r"^LARGEST.*\n(\S+)", status, re.MULTILINE)[1]
         assert largest == "/batch/"

@@ -23,6 +23,7 @@ from zetcd.errors import Code, NotCapable, UnknownMessage, ZetcdError
 from zetcd.health.text import table
 from zetcd.health.top import ROWS_MAX, Row, Top, from_json
 from zetcd.health.top_advice import shell_word, shown_prefix
+from zetcd.health.verdict import Step
 from zetcd.messages.request_text import printable
 from zetcd.messages.top import TopRequest, TopResponse
 
@@ -86,8 +87,12 @@ def _ask(cli: Cli) -> Top:
                 found = _ask_client(client)
     if found is None:
         raise NotCapable("this command needs a member of zetcd 0.4.0 or later")
-    typed = found.advice.command.replace("zetcdctl", program_of(cli), 1)
-    return replace(found, advice=replace(found.advice, command=typed))
+    load_advice = None if found.load_advice is None else _typed(found.load_advice, cli)
+    return replace(found, advice=_typed(found.advice, cli), load_advice=load_advice)
+
+
+def _typed(step: Step, cli: Cli) -> Step:
+    return replace(step, command=step.command.replace("zetcdctl", program_of(cli), 1))
 
 
 def _ask_client(client: Client) -> Top | None:
@@ -125,9 +130,11 @@ def top_text(found: Top, rows_max: int = ROWS_MAX + 1) -> str:
     notes = [each.text for each in found.missing]
     if found.total.is_estimated:
         notes.append("~ marks rows that are estimated from a sample. Small ones may be missing.")
-    advice = textwrap.wrap(found.advice.text, _TEXT_COLUMNS, break_on_hyphens=False)
-    if found.advice.command:
-        advice.append(f"    {found.advice.command}")
+    advice: list[str] = []
+    for step in filter(None, (found.load_advice, found.advice)):
+        advice += textwrap.wrap(step.text, _TEXT_COLUMNS, break_on_hyphens=False)
+        if step.command:
+            advice.append(f"    {step.command}")
     title = f"The last {found.seconds} s at {', '.join(found.members) or 'no member'}"
     parts = [[title], table(cells), notes, advice]
     # It has come over the network.

@@ -35,7 +35,8 @@ class TopRequests:
         waiting, self._waiting = self._waiting, []
         if waiting:
             limits, has_users = self._admission.limits.stored, self._admission.identity.is_enabled
-            top = msgspec.json.encode(top_of(answer.members, limits, has_users=has_users)).decode()
+            found = top_of(answer.members, limits, has_users=has_users, pressure=answer.pressure)
+            top = msgspec.json.encode(found).decode()
             for pending in waiting:
                 self._replies.answer(pending, TopResponse(self._header(), top))
 

@@ -15,11 +15,13 @@ from typing import Final
 
 from zetcd.api.calls import CALLS, Counted, kinds_with
 from zetcd.gateway.auth.failure_log import FailureLog
+from zetcd.gateway.checks import PUT_COST_BYTES
 from zetcd.gateway.pending import Credentials, Pending
 from zetcd.health.flows import Source, add, prefix_of
+from zetcd.health.write_history import WriteHistory
 from zetcd.messages.base import Message
-from zetcd.messages.kv import RangeRequest, TxnRequest
-from zetcd.messages.top import TopRequest, Usage
+from zetcd.messages.kv import PutRequest, PutTTLRequest, RangeRequest, TxnRequest
+from zetcd.messages.top import TopRequest, Usage, WriteSpan
 
 #: What a call takes from the countdown beside its bytes.
 CALL_BYTES: Final = 4096
@@ -49,6 +51,11 @@ class Traffic:
         self._fresh: list[tuple[str, str, str, bytes, Usage]] = []
         #: When each began, the newest last.
         self.periods: deque[tuple[float, dict[Source, Usage]]] = deque()
+        #: Sampled writes with their address, prefix and bytes. They count unless the gateway refuses them.
+        self._fresh_writes: list[tuple[Pending, str, bytes, float]] = []
+        #: The writes of the current period, and those of all earlier ones.
+        self._written: dict[Source, Usage] = {}
+        self._history = WriteHistory()
 
     def sent(self, pending: Pending, size: int) -> None:
         """Note the bytes of a response."""
@@ -71,6 +78,12 @@ class Traffic:
         # Not its client's: the gateway reads a large range twice.
         if size or type(pending.request) not in (RangeRequest, TxnRequest):
             self._keep(pending, Usage(weight, weight * size, is_estimated=weight > 1))
+        key = _put_key(pending.request)
+        if key:
+            address = self.address_of(pending.request_id, pending.credentials)
+            self._fresh_writes.append(
+                (pending, address, prefix_of(key), weight * (size + PUT_COST_BYTES))
+            )
 
     def sample_response(self, pending: Pending, size: int) -> None:
         """Take the response at which the countdown has run out."""
@@ -113,11 +126,29 @@ class Traffic:
             user = self._clients.user_of(token) if token else name
             add(periods[-1][1], (user if has_users else "", address, prefix), usage)
         self._fresh = []
+        if self._fresh_writes:
+            self._file_writes(has_users=has_users)
         if now >= periods[-1][0] + _PERIOD_SECONDS:
+            self._history.note(self._written, _PERIOD_SECONDS, now)
+            self._written = {}
             periods.append((now, {}))
             self.left = self._distance = self._samples_count = 0
         while periods[0][0] < now - _KEPT_SECONDS:
             periods.popleft()
+
+    def _file_writes(self, *, has_users: bool) -> None:
+        """Count the sampled writes that were proposed, and keep those that still may be."""
+        sampled, self._fresh_writes = self._fresh_writes, []
+        for pending, address, prefix, size in sampled:
+            if pending.is_proposed:
+                user = pending.caller.user if has_users and pending.caller is not None else ""
+                add(self._written, (user, address, prefix), Usage(received_bytes=size))
+            elif pending.is_open and self.periods[-1][0] < pending.deadline:
+                self._fresh_writes.append((pending, address, prefix, size))
+
+    def writes(self, now: float) -> tuple[WriteSpan, ...]:
+        """Return who has written since the gateway started; call it after `advance`."""
+        return self._history.report(self._written, now - self.periods[-1][0], now)
 
 
 def _distance_after(samples_count: int) -> int:
@@ -137,3 +168,13 @@ def _key_of(request: Message) -> bytes:
         request = operations[0]
     key_of = _KEY_OF.get(type(request))
     return b"" if key_of is None else key_of(request)
+
+
+def _put_key(request: Message) -> bytes:
+    """Return the key of the first put in a request; empty if it has none."""
+    if isinstance(request, TxnRequest):
+        for each in request.success + request.failure:
+            key = _put_key(each)
+            if key:
+                return key
+    return request.key if isinstance(request, (PutRequest, PutTTLRequest)) else b""

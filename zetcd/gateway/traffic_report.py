@@ -25,6 +25,7 @@ def report_of(gateway: Gateway, flows_max: int, now: float) -> Iterator[GatewayT
     service, traffic = gateway.service, gateway.service.traffic
     traffic.advance(now, has_users=service.identity.is_enabled)
     seconds = now - traffic.periods[0][0]
+    writes = traffic.writes(now)
     table: dict[Source, Usage] = {}
     for _, period in list(traffic.periods):
         for source, usage in period.items():
@@ -44,7 +45,8 @@ def report_of(gateway: Gateway, flows_max: int, now: float) -> Iterator[GatewayT
         (("" if user in unknown else user, address, prefix), usage)
         for (user, address, prefix), usage in table.items()
     )
-    yield GatewayTraffic(seconds, tuple([Flow(*source, usage) for source, usage in table.items()]))
+    flows = tuple([Flow(*source, usage) for source, usage in table.items()])
+    yield GatewayTraffic(seconds, flows, writes)
 
 
 def _watchers(gateway: Gateway) -> Iterator[list[tuple[Source, Usage]]]:

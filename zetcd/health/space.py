@@ -16,6 +16,7 @@ from zetcd.health.words import counted, label, listed, mebibytes
 from zetcd.messages.cluster import AlarmType
 from zetcd.messages.health import StoreSpace
 from zetcd.messages.request_text import printable
+from zetcd.messages.top import StorePressure
 
 #: The codes of these findings.
 SPACE_CODES: Final = ("alarm-nospace", "space-low")
@@ -48,6 +49,14 @@ def space_findings(roster: Roster) -> Iterator[Finding]:
         text = _joined(_usage(member, space), _growth(space))
         ids = tuple(each.id for each in low)
         yield Finding("space-low", Severity.WARNING, text, _prevention(member, space), ids)
+
+
+def pressure_of(roster: Roster) -> StorePressure | None:
+    """Return what ``top`` must explain; None if there is no finding about space."""
+    if not roster.members or not any(space_findings(roster)):
+        return None
+    largest = max(each.store_bytes or 0 for each in roster.members)
+    return StorePressure(largest, is_full=bool(nospace_alarms(roster)))
 
 
 def _space_of(member: MemberHealth, roster: Roster) -> StoreSpace:
@@ -150,7 +159,7 @@ def _disarming(roster: Roster) -> tuple[Step, ...]:
     if unknown := without_room(roster):
         text = f"It stays on while the store of {listed(unknown)} is not known. To turn it off:"
         return (Step(text, _DISARM),)
-    return (Step("It goes off by itself, later each time that it comes back. Or now:", _DISARM),)
+    return (Step("It clears automatically, later each time that it comes back. Or now:", _DISARM),)
 
 
 def _recovery(member: MemberHealth, space: StoreSpace, roster: Roster) -> tuple[Step, ...]:
@@ -168,5 +177,7 @@ def _recovery(member: MemberHealth, space: StoreSpace, roster: Roster) -> tuple[
     if percent_used(member) <= 100 - 2 * _WORTH_PERCENT:
         steps.append(Step("To write into the room that is left, turn the alarm off:", _DISARM))
     if _disarms_itself(roster) and all(each.answers for each in without_room(roster)):
-        steps.append(Step(f"The alarm goes off by itself below {ROOM_PERCENT} % on every member."))
+        steps.append(
+            Step(f"The alarm clears automatically below {ROOM_PERCENT} % on every member.")
+        )
     return (*steps, _AGAIN)

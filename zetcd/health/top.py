@@ -8,11 +8,11 @@ from typing import Final, TypeVar
 import msgspec
 
 from zetcd.health.flows import add, added, load_of, parent_of, summed, total_of
-from zetcd.health.top_advice import advice_for
+from zetcd.health.top_advice import advice_for, growth_advice
 from zetcd.health.verdict import Step
 from zetcd.messages.limits import Limit
 from zetcd.messages.request_text import printable
-from zetcd.messages.top import Flow, MemberTraffic, Usage
+from zetcd.messages.top import Flow, MemberTraffic, StorePressure, Usage
 
 K = TypeVar("K", bound=str | bytes)
 
@@ -60,7 +60,10 @@ class Top(msgspec.Struct, frozen=True, kw_only=True):
     users: tuple[Row, ...]
     addresses: tuple[Row, ...]
     prefixes: tuple[Row, ...]
+    #: While the store is full or fills, this is about its writer. Otherwise it is about the highest load.
     advice: Step
+    #: A limit for the highest load, if `advice` is about a store that is not full yet.
+    load_advice: Step | None = None
 
 
 def from_json(text: str) -> Top:
@@ -69,7 +72,11 @@ def from_json(text: str) -> Top:
 
 
 def top_of(
-    members: Sequence[MemberTraffic], limits: Sequence[Limit], *, has_users: bool = False
+    members: Sequence[MemberTraffic],
+    limits: Sequence[Limit],
+    *,
+    has_users: bool = False,
+    pressure: StorePressure | None = None,
 ) -> Top:
     """Sum the members up; ``limits`` are those that are set, and ``has_users``: authentication is on."""
     gateways = [each for member in members for each in member.gateways]
@@ -77,6 +84,10 @@ def top_of(
     seconds = max([1, *(round(each.seconds) for each in gateways)])
     users = _ranked(summed((each.user, each.usage) for each in flows))
     addresses = _ranked(summed((each.address, each.usage) for each in flows))
+    advice, load_advice = advice_for(gateways, seconds, limits, has_users=has_users), None
+    if pressure is not None:
+        load_advice = advice if advice.command and not pressure.is_full else None
+        advice = growth_advice(gateways, pressure.store_bytes, limits)
     return Top(
         seconds=seconds,
         members=tuple(each.name for each in members if each.gateways),
@@ -85,7 +96,8 @@ def top_of(
         users=tuple(_row(usage, user=name) for name, usage in users),
         addresses=tuple(_row(usage, address=name) for name, usage in addresses),
         prefixes=tuple(_row(usage, prefix=name) for name, usage in _ranked(_by_prefix(flows))),
-        advice=advice_for(gateways, seconds, limits, has_users=has_users),
+        advice=advice,
+        load_advice=load_advice,
     )
 
 

@@ -1,4 +1,4 @@
-"""Finds the client with the highest load, and the limit that holds it back and touches the fewest others.
+"""Finds the client that loads or fills the cluster, and the limit that holds it back and touches the fewest others.
 
 Limits are for users and prefixes, not for addresses. If the client shares its user, or there are no users, the prefix
 that it uses most takes the user's place. If others fall under the limit too, the advice says so.
@@ -15,6 +15,8 @@ from msgspec.structs import replace
 
 from zetcd.health.flows import load_of, parent_of, summed, total_of
 from zetcd.health.verdict import Step
+from zetcd.health.words import counted, mebibytes
+from zetcd.health.write_history import latest_writes
 from zetcd.messages.limits import Limit
 from zetcd.messages.request_text import printable
 from zetcd.messages.top import Flow, GatewayTraffic, Usage
@@ -23,6 +25,8 @@ from zetcd.messages.top import Flow, GatewayTraffic, Usage
 _STANDS_OUT: Final = 5
 #: Load a second below which nobody is cut.
 _HEAVY_LOAD: Final = 20
+#: A client that has written less than this share of the store is not blamed for its size.
+_GROWTH_SHARE_MIN: Final = 0.1
 #: What is left to a heavy client, and how much all others may grow.
 _CUT: Final = 0.1
 _ROOM: Final = 2
@@ -56,33 +60,70 @@ def advice_for(
             f"The highest load comes from {_address(own[0])}, with log-ins or without a valid user. "
             "Limits do not apply to such calls: stop it there."
         )
-    if has_users:
-        own = _heaviest_client([each for each in flows if each.user])
+    own, place = _suspect(flows, needs_user=has_users)
     if not own:
         return Step("No client has used the cluster in this time.")
-    place = _place_for(own, flows)
-    if place is None and not _is_heavy(own, flows, seconds):
+    if not _is_heavy(own, flows, seconds):
         return Step("No client stands out.")
     if place is None:
         return Step(
             f"The highest load comes from {_address(own[0])}, without a user or a common prefix. "
             "No limit fits that: stop it there, or give each client a user."
         )
-    if place.prefix:
-        own = [each for each in own if _covers(place, each)]
-    is_heavy = _is_heavy(own, flows, seconds)
-    text = _sentences(place, own, flows, seconds, is_heavy=is_heavy)
+    text = _sentences(place, own, flows, seconds)
+    return _limiting(text, place, _numbers(place, set(own), gateways, seconds), limits)
+
+
+def growth_advice(
+    gateways: Sequence[GatewayTraffic], store_bytes: int, limits: Sequence[Limit]
+) -> Step:
+    """Return what to do about the client that has filled a store, even if it stopped long ago."""
+    spans = latest_writes((span for each in gateways for span in each.writes), store_bytes)
+    flows = [flow for each in spans for flow in each.flows]
+    own, place = _suspect(flows)
+    size = total_of(own).received_bytes
+    if size <= _GROWTH_SHARE_MIN * store_bytes:
+        text = "No single client has written much of the store since the members started."
+        return Step(f"{text} See which prefixes take the room:", "zetcdctl du")
+    mine = set(own)
+    active = [each for each in spans if mine.intersection(each.flows)]
+    text = (
+        f"The largest writer to the store is {_who(own[0])}: about {mebibytes(int(size))}"
+        f"{_below(_main_prefix(own))}, {_until(min(each.age_seconds for each in active))}."
+    )
+    if place is None:
+        return Step(f"{text} No limit fits it: stop it there, or give each client a user.")
+    shared = total_of(each for each in flows if _covers(place, each) and each not in mine)
+    rate = (_CUT * size + _ROOM * shared.received_bytes) / max(
+        1.0, sum(each.seconds for each in active)
+    )
+    numbers = {"write_rate": _rounded(rate / 1024) * 1024}
+    return _limiting(text + _side_effect(place, own, flows), place, numbers, limits)
+
+
+def _until(age_seconds: float) -> str:
+    minutes = int(age_seconds // 60)
+    if not minutes:
+        return "most recently within the last minute"
+    ago = counted(minutes, "minute", "minutes") if minutes < 120 else f"{minutes // 60} hours"
+    return f"and nothing for at least {ago}"
+
+
+def _limiting(text: str, place: Limit, numbers: dict[str, int], limits: Sequence[Limit]) -> Step:
     before = next((each for each in limits if Limit(each.user, each.prefix) == place), place)
-    numbers = _numbers(place, set(own), gateways, seconds, _CUT if is_heavy else _ROOM)
     lower = {name: n for name, n in numbers.items() if not 0 < getattr(before, name) <= _ROOM * n}
     if not lower:
-        return Step(f"{text} Its limit is low enough already: refused calls count here too.")
-    if is_heavy:
-        text += " If that is not wanted, this limit cuts it to about a tenth:"
-    else:
-        text += " That calls for no limit. This one would leave room for twice as much:"
+        return Step(f"{text} Its limit is low enough already: the tables count refused calls too.")
+    text += " If that is not wanted, this limit cuts it to about a tenth:"
     # `limit set` replaces the whole limit, so the command repeats what is set.
     return Step(text, _command(replace(before, **lower)))
+
+
+def _suspect(flows: Sequence[Flow], *, needs_user: bool = False) -> tuple[list[Flow], Limit | None]:
+    """Return the flows of the heaviest client that a limit would cover, and the user or prefix to limit."""
+    own = _heaviest_client([each for each in flows if each.user or not needs_user])
+    place = _place_for(own, flows) if own else None
+    return [each for each in own if place is None or _covers(place, each)], place
 
 
 def _heaviest_client(flows: Sequence[Flow]) -> list[Flow]:
@@ -159,7 +200,7 @@ def _is_heavy(own: Sequence[Flow], flows: Sequence[Flow], seconds: int) -> bool:
 
 
 def _numbers(
-    place: Limit, own: set[Flow], gateways: Sequence[GatewayTraffic], seconds: int, share: float
+    place: Limit, own: set[Flow], gateways: Sequence[GatewayTraffic], seconds: int
 ) -> dict[str, int]:
     """Return the numbers of a limit. It holds at each gateway, so the busiest one decides."""
     requests = write_rate = watches = 0.0
@@ -167,12 +208,12 @@ def _numbers(
         covered = [each for each in gateway.flows if _covers(place, each)]
         mine = total_of(each for each in covered if each in own)
         others = total_of(each for each in covered if each not in own)
-        requests = max(requests, (share * mine.calls + _ROOM * others.calls) / seconds)
-        received = share * mine.received_bytes + _ROOM * others.received_bytes
+        requests = max(requests, (_CUT * mine.calls + _ROOM * others.calls) / seconds)
+        received = _CUT * mine.received_bytes + _ROOM * others.received_bytes
         write_rate = max(write_rate, received / seconds)
-        watches = max(watches, share * mine.watchers + _ROOM * others.watchers)
+        watches = max(watches, _CUT * mine.watchers + _ROOM * others.watchers)
     usage = total_of(own)
-    numbers = {"requests": _rounded(requests if share < 1 else max(requests, _HEAVY_LOAD))}
+    numbers = {"requests": _rounded(requests)}
     if usage.received_bytes >= _WRITE_RATE_MIN * seconds:
         numbers["write_rate"] = _rounded(write_rate / 1024) * 1024
     if usage.watchers >= _WATCHERS_MIN:
@@ -187,25 +228,31 @@ def _rounded(number: float) -> int:
     return -(-whole // unit) * unit
 
 
-def _sentences(
-    place: Limit, own: Sequence[Flow], flows: Sequence[Flow], seconds: int, *, is_heavy: bool
-) -> str:
+def _sentences(place: Limit, own: Sequence[Flow], flows: Sequence[Flow], seconds: int) -> str:
     """Return who has the highest load, and whom else the limit concerns."""
-    user, mine = own[0].user, set(own)
-    who = f"user {printable(user)} at {_address(own[0])}" if user else _address(own[0])
-    where = f" below {shown_prefix(place.prefix)}" if place.prefix else ""
     percent = 100 * _load(own) / (_load(flows) or 1)
-    text = (
-        f"The highest load{where} comes from {who}: "
-        f"{percent:.0f} % of all, with {_rates(total_of(own), seconds)}."
+    return (
+        f"The highest load{_below(place.prefix)} comes from {_who(own[0])}: "
+        f"{percent:.0f} % of all, with {_rates(total_of(own), seconds)}.{_side_effect(place, own, flows)}"
     )
-    if is_heavy and any(_covers(place, each) and each not in mine for each in flows):
-        what = "prefix" if place.prefix else "user"
-        text += (
-            f" Other clients share this {what}, and may be refused too. Only a user of its own, "
-            "or stopping it at its address, spares them."
-        )
-    return text
+
+
+def _side_effect(place: Limit, own: Sequence[Flow], flows: Sequence[Flow]) -> str:
+    mine = set(own)
+    if not any(_covers(place, each) and each not in mine for each in flows):
+        return ""
+    return (
+        f" Other clients share this {'prefix' if place.prefix else 'user'}, and may be refused too. "
+        "Only a user of its own, or stopping it at its address, spares them."
+    )
+
+
+def _who(flow: Flow) -> str:
+    return f"user {printable(flow.user)} at {_address(flow)}" if flow.user else _address(flow)
+
+
+def _below(prefix: bytes) -> str:
+    return f" below {shown_prefix(prefix)}" if prefix else ""
 
 
 def _rates(usage: Usage, seconds: int) -> str:

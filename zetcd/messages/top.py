@@ -44,12 +44,32 @@ class Flow(Message, frozen=True):
     usage: Usage
 
 
+class WriteSpan(Message, frozen=True):
+    """The writes that one gateway has accepted during some time; its flows count only received bytes."""
+
+    #: How long ago it ended.
+    age_seconds: float
+    #: For about this long, clients were writing.
+    seconds: float
+    flows: tuple[Flow, ...]
+
+
+class StorePressure(Message, frozen=True):
+    """A store that the verdict warns of: it is full, nearly full, or fills fast."""
+
+    store_bytes: int
+    #: The alarm NOSPACE is on.
+    is_full: bool
+
+
 class GatewayTraffic(Message, frozen=True, tag=187):
     """gateway → supervisor: answers `TrafficQuery`."""
 
     #: How far back the flows reach.
     seconds: float
     flows: tuple[Flow, ...] = ()
+    #: The writes since the gateway started.
+    writes: tuple[WriteSpan, ...] = ()
 
 
 class TrafficQuery(Message, frozen=True, tag=186):
@@ -77,3 +97,5 @@ class TopAnswer(Message, frozen=True, tag=189):
     """supervisor → gateway: answers all its queries so far."""
 
     members: tuple[MemberTraffic, ...]
+    #: None if every store has room.
+    pressure: StorePressure | None = None

@@ -9,6 +9,8 @@ from __future__ import annotations
 from collections.abc import Sequence
 from typing import Final
 
+from zetcd.health.roster import roster_of
+from zetcd.health.space import pressure_of
 from zetcd.messages.cluster import Member
 from zetcd.messages.codec import DECODE_ERRORS, decoder_of, encode
 from zetcd.messages.health import ClusterView
@@ -79,7 +81,8 @@ class NodeTraffic:
             for gateway, until in list(self._waiting.items()):
                 if is_complete or now >= until:
                     del self._waiting[gateway]
-                    due.append((gateway, TopAnswer(members)))
+                    pressure = None if self._view is None else pressure_of(roster_of(self._view))
+                    due.append((gateway, TopAnswer(members, pressure)))
         return due
 
     def _is_wanted_elsewhere(self, now: float) -> bool:

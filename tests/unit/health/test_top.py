@@ -10,8 +10,9 @@ from zetcd.ctl.top import top_text
 from zetcd.health.flows import folded
 from zetcd.health.top import top_of
 from zetcd.health.top_advice import shell_word
+from zetcd.health.write_history import WriteHistory
 from zetcd.messages.limits import Limit
-from zetcd.messages.top import Flow, GatewayTraffic, MemberTraffic, Usage
+from zetcd.messages.top import Flow, GatewayTraffic, MemberTraffic, StorePressure, Usage
 
 FLOOD = Usage(60_000, 6_000_000)
 
@@ -64,8 +65,34 @@ def test_no_limit_is_advised_for_calls_that_limits_do_not_count():
 
 def test_nobody_is_cut_if_nobody_stands_out():
     advice = top([Flow(f"u{n}", "a", b"", Usage(6_000 + n)) for n in range(5)]).advice
-    assert advice.command == "zetcdctl limit set user u4 --requests 210"
-    assert "calls for no limit" in advice.text
+    assert (advice.text, advice.command) == ("No client stands out.", "")
+    assert top([Flow("root", "a", b"", Usage(3))]).advice == advice
+
+
+def top_of_store(writes, *, is_full=True):
+    """Return the answer for a store of 100 MB, while a shop reads heavily."""
+    gateway = GatewayTraffic(60, (Flow("shop", "a", b"/shop/", Usage(60_000)),), writes)
+    return top_of([MemberTraffic("one", (gateway,))], (), pressure=StorePressure(10**8, is_full))
+
+
+def test_the_writer_that_filled_the_store_is_named_days_later():
+    history = WriteHistory()
+    # In a day the shop writes eight times the store, and compactions keep up.
+    for now in range(10, 86_401, 10):
+        history.note({("shop", "a", b"/shop/"): Usage(received_bytes=100_000)}, 10, now)
+    history.note({("batch", "b", b"/import/"): Usage(received_bytes=9e7)}, 10, 86_410)
+    writes = history.report({}, 0, 86_410 + 48 * 3600)
+    assert len(writes) == 10
+    found = top_of_store(writes)
+    assert "below /import/, and nothing for at least 48 hours" in found.advice.text
+    assert found.advice.command == "zetcdctl limit set user batch --write-rate 880KiB"
+    assert "limit set user shop" not in top_text(found)
+    assert "limit set user shop" in top_text(top_of_store(writes, is_full=False))
+
+
+def test_nobody_is_blamed_for_a_store_that_filled_before_the_members_started():
+    little = WriteHistory().report({("root", "a", b""): Usage(received_bytes=300)}, 5, 5)
+    assert {top_of_store(each).advice.command for each in ((), little)} == {"zetcdctl du"}
 
 
 def test_the_command_keeps_an_existing_limit_and_is_not_repeated():
