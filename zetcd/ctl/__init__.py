@@ -22,7 +22,7 @@ Commands
 Files
     `groups` finds the command by an unambiguous beginning. `txn_syntax` reads interactive transactions.
     `largest_prefixes` lists what fills the store below a verdict about space.
-    `password` asks for passwords, `secrecy` hides them.
+    `password` asks for passwords, `secrecy` hides them. `member_profile` has root's defaults on a member.
     `go_text` writes numbers and strings as Go does, and `exits` has the exit codes.
 
 Worked example

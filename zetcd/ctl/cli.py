@@ -22,6 +22,7 @@ from zetcd.client.ports import misdirected
 from zetcd.client.web import TlsOptions
 from zetcd.ctl.exits import CtlError, bad_arguments
 from zetcd.ctl.go_text import parse_duration, parse_int, quote, text_bytes
+from zetcd.ctl.member_profile import member_profile
 from zetcd.ctl.password import ask
 from zetcd.ctl.printer import Origin, Printable, renderer_of
 from zetcd.errors import NotConnected
@@ -143,6 +144,8 @@ class Cli:
     given: set[str] = field(default_factory=set)
     #: ``endpoint --cluster``: the flag may stand before the command.
     is_for_cluster: bool = False
+    #: Root's defaults for the connection flags on a member's machine; empty anywhere else.
+    profile: dict[str, str] = field(default_factory=member_profile)
     _clients: list[Client] = field(default_factory=list)
     #: User and password, once they are known.
     _credentials: tuple[str, str] | None = None
@@ -166,10 +169,22 @@ class Cli:
                     value = "(hidden)"
                 sys.stderr.write(f"{_PREFIX}{name.upper()}={value}\n")
 
+    def _connection_flags(self) -> Flags:
+        """Return the flags with the profile's defaults, unless they ask for other credentials or no TLS."""
+        flags, own = self.flags, self.profile
+        if not own or self.given.intersection(_TLS):
+            return flags
+        endpoints = flags.endpoints if "endpoints" in self.given else own["endpoints"]
+        if not endpoints.startswith("https://"):
+            return flags
+        return replace(
+            flags, endpoints=endpoints, cacert=own["cacert"], cert=own["cert"], key=own["key"]
+        )
+
     @property
     def endpoints(self) -> tuple[str, ...]:
         """The endpoints as complete URLs; those without a scheme speak TLS if a flag says so."""
-        flags = self.flags
+        flags = self._connection_flags()
         if any(getattr(flags, name) for name in _TLS) or not flags.insecure_transport:
             given = [each.strip() for each in flags.endpoints.split(",") if each.strip()]
             return parse_endpoints(each if "://" in each else f"https://{each}" for each in given)
@@ -197,7 +212,7 @@ class Cli:
 
     def anonymous_options(self, endpoints: Sequence[str] = ()) -> ClientOptions:
         """Return the options of a client that does not log in."""
-        flags = self.flags
+        flags = self._connection_flags()
         return ClientOptions(
             endpoints=tuple(endpoints) or self.endpoints,
             timeout=flags.command_timeout,

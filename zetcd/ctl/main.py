@@ -8,6 +8,7 @@ import sys
 from importlib import import_module
 from typing import TYPE_CHECKING
 
+from zetcd.ctl.member_profile import member_profile
 from zetcd.ctl.quick_get import quick_get
 
 if TYPE_CHECKING:
@@ -26,7 +27,7 @@ def __getattr__(name: str) -> object:
 def main() -> None:
     """Run the process's command line."""
     arguments = sys.argv[1:]
-    code = quick_get(arguments, os.environ)
+    code = None if member_profile() else quick_get(arguments, os.environ)
     if code is None:
         # What is imported lives as long as the process: to search it for garbage, now or at exit, only costs time.
         gc.disable()

@@ -73,7 +73,7 @@ def next_move(
     """Return the next step, by the verdict and the member list of one voting member."""
     if verdict.writes in (Writes.STOPPED, Writes.UNKNOWN):
         return _refuse(f"the members cannot be changed without a quorum. {verdict.summary}")
-    current, former = _matching(order.target, members), _matching(order.target, removed)
+    current, former = matching(order.target, members), matching(order.target, removed)
     if len(current) > 1:
         ids = ", ".join(f"{each.id:x}" for each in current)
         return _refuse(f"several members have this name: give one of the ids {ids}")
@@ -93,7 +93,8 @@ def _refuse(text: str) -> Move:
     return Move(Action.REFUSE, text=text)
 
 
-def _matching(target: str, members: Sequence[Member]) -> list[Member]:
+def matching(target: str, members: Sequence[Member]) -> list[Member]:
+    """Return the members that have ``target`` as their id, or else as their name."""
     by_id = [each for each in members if f"{each.id:x}" == target.lower().lstrip("0")]
     return by_id or [each for each in members if target and each.name == target]
 
@@ -140,7 +141,7 @@ def _after_removal(
         # A learner that has started may have another name, such as that of its machine.
         is_in_place = tuple(sorted(each.peer_urls)) in places
         if (name and each.name == name) or (each.is_learner and is_in_place):
-            return _of_successor(Member(each.id, each.name or name, each.peer_urls), verdict)
+            return successor_move(Member(each.id, each.name or name, each.peer_urls), verdict)
     learner = next((each for each in members if each.is_learner), None)
     if learner is not None:
         urls = printable(",".join(learner.peer_urls))
@@ -155,7 +156,8 @@ def _after_removal(
     return _refuse(refusal) if refusal else Move(Action.ADD, Member(0, name, urls_wanted))
 
 
-def _of_successor(new: Member, verdict: Verdict) -> Move:
+def successor_move(new: Member, verdict: Verdict) -> Move:
+    """Return the next step for a member that was added as a learner."""
     health, name = _health_of(new, verdict), printable(new.name)
     if health is not None and health.votes:
         return Move(Action.DONE, new)
