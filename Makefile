@@ -30,6 +30,7 @@ DEBIAN ?=
 JOBS   ?=
 JSON   ?=
 WORKLOADS ?=
+SWEEP  ?=
 KEEP   ?=
 PYTEST ?=
 PYTHONS  ?= 3.11 3.12 3.13 3.14
@@ -137,7 +138,11 @@ test: $(VENV)/.dev-stamp ## run linters, type checks, the tests without clusters
 
 .PHONY: test-extended
 test-extended: $(VENV)/.dev-stamp ## run the tests that `make test` leaves out: clusters, simulation, clients, releases, the manual
-	@exec $(BIN)/python -m pytest -n $(or $(JOBS),3) -m extended $(PYTEST)
+	@exec $(BIN)/python -m pytest -n $(or $(JOBS),3) -m "extended and not overlapping" $(PYTEST)
+
+.PHONY: test-overlapping
+test-overlapping: $(VENV)/.dev-stamp ## run the long tests that CI leaves out because others cover their subject (part of `make test-long`)
+	@exec $(BIN)/python -m pytest -n $(or $(JOBS),3) -m overlapping $(PYTEST)
 
 .PHONY: test-compiled
 test-compiled: $(VENV)/.dev-stamp $(RELEASE)/.stamp ## run those tests on the compiled modules that concern them (part of `make test-all`)
@@ -172,7 +177,7 @@ test-all: ## run everything that CI runs, in about an hour
 
 .PHONY: test-long
 test-long: ## run what is too long for CI, for several hours, before a release: planted bugs, every fault, search, lives, fuzzing, S3, built clients, Kubernetes
-	@for target in mutants robustness damage search lifecycle cutovers test-sources test-load fuzz fuzz-pipes test-s3 clients test-install test-kubernetes; do $(MAKE) --no-print-directory $$target; done
+	@for target in test-overlapping mutants robustness damage disk-faults search lifecycle cutovers test-sources test-load fuzz fuzz-pipes test-s3 clients test-install test-kubernetes; do $(MAKE) --no-print-directory $$target; done
 
 .PHONY: fresh
 fresh: ## run the README's commands on bare Debians, as root (DEBIAN=trixie PYTEST=tests/unit is the short form)
@@ -224,6 +229,10 @@ cutovers: $(VENV)/.dev-stamp ## move from real etcd clusters: by the manual, the
 .PHONY: damage
 damage: $(VENV)/.dev-stamp ## damage the files of members under load, and check that they repair them (SEED=n replays one, COUNT=n from there)
 	@exec $(BIN)/python -m tests.robustness.damage --seed $(or $(SEED),1) --count $(or $(COUNT),$(if $(SEED),1,200))
+
+.PHONY: disk-faults
+disk-faults: $(VENV)/.dev-stamp ## slow, stall and fail real devices under load, with kills and power losses, as root (SEED=n replays one, COUNT=n from there)
+	@exec $(BIN)/python -m tests.robustness.disk_faults --seed $(or $(SEED),1) --count $(or $(COUNT),$(if $(SEED),1,50))
 
 .PHONY: test-sources
 test-sources: $(VENV)/.dev-stamp ## follow and replace etcd 3.5, 3.6 and the pinned 3.7, and zetcd of this and the last release
@@ -293,9 +302,9 @@ bench: $(VENV)/.bench-stamp ## measure latency against load beside etcd, in twen
 	$(COMPILED) exec $(BIN)/python -m bench $(if $(WORKLOADS),short $(WORKLOADS),curve $(SETUPS)) $(if $(ROUNDS),--rounds $(ROUNDS))
 
 .PHONY: bench-sweep
-bench-sweep: $(VENV)/.bench-stamp ## measure what slow disks cost zetcd and etcd, in six minutes
+bench-sweep: $(VENV)/.bench-stamp ## measure zetcd and etcd on slow and stalled devices, as root (SWEEP="targets --keys 20000"; SWEEP=--help)
 	@$(PREFER_COMPILED)
-	$(COMPILED) exec $(BIN)/python -m bench sweep
+	$(COMPILED) exec $(BIN)/python -m bench sweep $(SWEEP)
 
 .PHONY: bench-apiserver
 bench-apiserver: $(VENV)/.bench-stamp ## measure a real kube-apiserver on zetcd and on etcd (APISERVER=its path; else micromamba installs it)

@@ -1,7 +1,7 @@
 """Decides which tests `make test` runs, and which tests must share a worker.
 
 `make test` runs the suites without clusters, except for tests marked ``slow``, and the `STORIES`.
-Every other test gets the marker ``extended``, and `make test-extended` runs it. So no test is in both or in neither.
+Every other test gets the marker ``extended``, and `make test-extended` runs it unless it is in `OVERLAPPING`.
 """
 
 from __future__ import annotations
@@ -56,6 +56,19 @@ STORIES = {
     "JSON": f"{_REAL}/etcd_api/test_http.py::test_a_key_goes_in_by_json_and_comes_out_by_grpc",
     "zetcdctl": f"{_REAL}/test_zetcdctl.py::test_put_get_and_del",
     "simulation": "tests/simulation/test_simulation.py::test_seeds_that_once_failed_pass",
+}
+
+_ROUND = "tests/robustness/test_rounds.py::test_every_promise_holds_when"
+_UPGRADE = "tests/compatibility/test_rolling_upgrade.py::test_a_rolling_upgrade_loses_nothing"
+#: Long tests that `make test-overlapping` runs instead of CI: the start of an id, and what covers its subject in CI.
+OVERLAPPING = {
+    "tests/manual/test_roll_back.py": f"{_UPGRADE}[0.4.0]",
+    f"{_UPGRADE}[0.2.0]": f"{_UPGRADE}[0.1.0]",
+    f"{_ROUND}[kill -9 the leader]": f"{_REAL}/test_cluster_faults.py",
+    f"{_ROUND}[kill -9 all members]": f"{_ROUND}[power loss of all members]",
+    f"{_ROUND}[fdatasync + 300 ms": f"{_REAL}/test_slow_disk.py",
+    f"{_ROUND}[torn log": "tests/property/test_wal_recovery.py",
+    f"{_ROUND}[network: a follower hears nothing": f"{_REAL}/test_snapshot_transfer.py",
 }
 
 #: Tests that one worker runs in turn, because they share builds, fixed addresses or a cluster.

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import contextlib
-from collections.abc import Iterator
+from collections.abc import Iterable, Iterator
 from pathlib import Path
 
 import psutil
@@ -18,6 +18,17 @@ def require_devices() -> None:
     """Skip the test if this machine cannot make devices."""
     if reason := device_missing():
         pytest.skip(reason)
+
+
+@contextlib.contextmanager
+def member_device(directory: Path, file_system: str) -> Iterator[Device]:
+    """Mount a device at ``directory/disk``. At the end, copy its file ``log`` to ``directory``."""
+    with Device(directory / "disk", file_system) as device:
+        try:
+            yield device
+        finally:
+            with contextlib.suppress(OSError):
+                (directory / "log").write_bytes((device.path / "log").read_bytes())
 
 
 class DeviceNode(Node):
@@ -41,16 +52,13 @@ class DeviceNode(Node):
 
     @contextlib.contextmanager
     def mounted(self, file_system: str) -> Iterator[None]:
-        """Provide the device, and keep a copy of the log when it is removed."""
-        kept = self.log_path
-        with Device(self.directory / "disk", file_system) as self.device:
+        """Provide the device."""
+        with member_device(self.directory, file_system) as self.device:
             self.log_path = self.device.path / "log"
             try:
                 yield
             finally:
-                with contextlib.suppress(OSError):
-                    kept.write_bytes(self.log_path.read_bytes())
-                self.log_path = kept
+                self.log_path = self.directory / "log"
 
     def secure_peers(self, authority: Authority) -> None:
         """Put certificates for the peer port on the device, and name them in the configuration."""
@@ -91,14 +99,20 @@ class DeviceCluster(Cluster):
                 stack.callback(node.device.heal)
 
 
-def lose_power(*machines: tuple[Node, Device]) -> None:
-    """End the members at one moment, and leave only what their devices had flushed. They can then start again."""
-    processes = [each for node, _ in machines if node.is_running for each in node.processes()]
-    for _, device in machines:
-        device.stall()
+def kill_processes(nodes: Iterable[Node]) -> list[psutil.Process]:
+    """Send SIGKILL to every process of the members, and return the processes without waiting for them."""
+    processes = [each for node in nodes if node.is_running for each in node.processes()]
     for process in processes:
         with contextlib.suppress(psutil.NoSuchProcess):
             process.kill()
+    return processes
+
+
+def lose_power(*machines: tuple[Node, Device]) -> None:
+    """End the members at one moment, and leave only what their devices had flushed. They can then start again."""
+    for _, device in machines:
+        device.stall()
+    processes = kill_processes(node for node, _ in machines)
     for _, device in machines:
         device.cut_power()
     for node, device in machines:

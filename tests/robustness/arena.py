@@ -42,6 +42,8 @@ class ArenaSetting:
     snapshot: str = ""
     #: Directory of a member's data, by number, where it is not the usual one.
     data_dirs: Mapping[int, Path] = field(default_factory=dict)
+    #: The same for its log output.
+    log_paths: Mapping[int, Path] = field(default_factory=dict)
     #: Environment of the nodes, beside that of this process.
     environment: Mapping[str, str] = field(default_factory=dict)
     #: Directory with the ``zetcd`` of another build; None = this one.
@@ -127,6 +129,8 @@ class Arena(Cluster):
         self.nodes = list(self.arena_nodes)
         for number, path in setting.data_dirs.items():
             self.arena_nodes[number].data_dir_path = path
+        for number, path in setting.log_paths.items():
+            self.nodes[number].log_path = path
         initial_cluster = ",".join(
             f"{node.name}={node.advertised_url}" for node in self.arena_nodes
         )

@@ -3,15 +3,16 @@
 from __future__ import annotations
 
 from collections.abc import Callable
+from functools import partial
 from typing import Final
 
 from tests.robustness.faults.clock import ClockJump
 from tests.robustness.faults.crowds import MassExpiry, WatchFlood
+from tests.robustness.faults.devices import TROUBLES, DeviceTrouble, Incident, PowerLoss
 from tests.robustness.faults.disk import DiskFull, FailingDisk, SlowDisk
 from tests.robustness.faults.fault import Fault
 from tests.robustness.faults.log_files import FlippedBits, FlippedStoreBits, LostSectors, TornTail
 from tests.robustness.faults.network import BadNetwork, Flapping, Partition
-from tests.robustness.faults.power import PowerLoss
 from tests.robustness.faults.processes import KillActor, KillMember, StopActor, StopReader
 from tests.robustness.faults.snapshots import Blackhole, HurtStream
 from tests.robustness.faults.stores import EmptyDisk, LongReplay, RebuiltStore, ReturningDisk
@@ -82,6 +83,25 @@ def _disks() -> list[FaultFactory]:
     return found
 
 
+def _devices() -> list[FaultFactory]:
+    on_ext4 = [
+        *(Incident(trouble, "the leader") for trouble in TROUBLES),
+        Incident("a stall", "a follower", seconds=40),
+        Incident("a stall", "a follower", "EIO"),
+        Incident("a stall", "two members", "power loss"),
+    ]
+    on_xfs = [
+        Incident("a stall", "the leader", "EIO"),
+        Incident("a stall", "all members"),
+        Incident("a freeze", "a follower", "a kill"),
+        Incident("100 requests a second", "all members", "power loss"),
+    ]
+    return [
+        *(partial(DeviceTrouble, each) for each in on_ext4),
+        *(partial(DeviceTrouble, each, file_system="xfs") for each in on_xfs),
+    ]
+
+
 def _files_and_crowds() -> list[FaultFactory]:
     return [
         TornTail,
@@ -115,10 +135,10 @@ def _stores() -> list[FaultFactory]:
 def all_faults() -> list[FaultFactory]:
     """Return a factory of each fault, in the order of rows."""
     found = _processes() + _networks() + _clocks() + _disks() + _files_and_crowds() + _stores()
-    return sorted(found, key=lambda make: make().row)
+    return sorted(found + _devices(), key=lambda make: make().row)
 
 
-#: A short selection: every row once, except the last, whose rounds are long.
+#: A short selection: every row once, except row 21, whose rounds are long.
 SHORT: Final[tuple[FaultFactory, ...]] = (
     lambda: KillActor("apply-0", "leader"),
     lambda: KillMember("leader"),
@@ -141,4 +161,5 @@ SHORT: Final[tuple[FaultFactory, ...]] = (
     lambda: WatchFlood(5.0),
     RebuiltStore,
     lambda: EmptyDisk(is_alone=True),
+    lambda: DeviceTrouble(Incident("a stall", "the leader", "EIO"), file_system="xfs"),
 )

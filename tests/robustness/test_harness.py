@@ -8,8 +8,8 @@ from pathlib import Path
 import pytest
 
 from tests.robustness.arena import ArenaSetting
+from tests.robustness.faults.devices import PowerLoss
 from tests.robustness.faults.fault import Fault, Stage
-from tests.robustness.faults.power import PowerLoss
 from tests.robustness.round import Verdict, run_round
 
 pytestmark = [pytest.mark.robustness, pytest.mark.integration, pytest.mark.timeout(300)]

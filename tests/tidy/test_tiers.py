@@ -20,6 +20,14 @@ def test_the_story_of_a_feature_exists_and_is_in_make_test(feature):
     assert not tiers.is_extended(f"{story}[some case]", is_slow=False)
 
 
+@pytest.mark.parametrize(("left_out", "cover"), tiers.OVERLAPPING.items())
+def test_what_covers_an_overlapping_test_exists_and_stays_in_ci(left_out, cover):
+    assert not cover.startswith(tuple(tiers.OVERLAPPING))
+    for each in (left_out, cover):
+        file, _, name = each.partition("[")[0].partition("::")
+        assert f"def {name}" in (ROOT / file).read_text()
+
+
 def test_other_tests_of_clusters_and_slow_tests_are_extended():
     assert tiers.is_extended("tests/integration/test_new.py::test_it", is_slow=False)
     assert tiers.is_extended("tests/new_suite/test_new.py::test_it", is_slow=False)

@@ -5,7 +5,8 @@
                                                         └── cancel, or all are upgraded again ─────┘
 
 Each step is a log entry that earlier releases cannot execute. So a downgrade is ready only when every member has
-dropped that entry, and all that came before it (`zetcd.actors.downgrade`). Releases with the same formats count as one here.
+dropped that entry, and all that came before it (`zetcd.actors.downgrade`).
+Releases with the same formats count as one here.
 """
 
 from __future__ import annotations

@@ -1,0 +1,188 @@
+"""Rows 12 and 22: real block devices that are slow, stall, freeze, fail and lose their power."""
+
+from __future__ import annotations
+
+import contextlib
+import random
+import time
+from collections.abc import Callable, Sequence
+from pathlib import Path
+from typing import Final, NamedTuple
+
+import psutil
+
+from bench.systems.device import Device, device_missing
+from tests.integration.devices import kill_processes, lose_power, member_device
+from tests.robustness.arena import ArenaNode, ArenaSetting
+from tests.robustness.faults.fault import Fault, Stage
+
+_SMALL_SEGMENTS: Final = "[wal]\nsegment-bytes = 8388608\n"
+_WRITES_AFTER: Final = 5
+#: A member whose device fails has this long to exit by itself. One that has nothing to write need not notice.
+_EXIT_SECONDS: Final = 5.0
+TROUBLES: Final[dict[str, Callable[[Device], None]]] = {
+    "100 ms for each request": lambda device: device.slow(0.1),
+    "1 s for each request": lambda device: device.slow(1.0),
+    "100 requests a second": lambda device: device.slow(0.002, requests_per_second=100),
+    "200 kB a second": lambda device: device.slow(bytes_per_second=200_000),
+    "a stall": Device.stall,
+    "a freeze": Device.freeze,
+}
+_WHO: Final = ("the leader", "a follower", "two members", "all members")
+_ENDINGS: Final = ("recovery", "a kill", "a kill of wal", "EIO", "power loss", "power loss of all")
+
+
+class OnDevices(Fault):
+    """Gives each member a device for its data and its log output."""
+
+    def __init__(self, file_system: str = "ext4") -> None:
+        self._file_system = file_system
+        self._devices: dict[str, Device] = {}
+        self._mounts = contextlib.ExitStack()
+
+    def missing(self) -> str:
+        return device_missing()
+
+    def setting(self, directory: Path) -> ArenaSetting:
+        for name in ("node0", "node1", "node2"):
+            mounted = member_device(directory / name, self._file_system)
+            self._devices[name] = self._mounts.enter_context(mounted)
+        paths = dict(enumerate(each.path for each in self._devices.values()))
+        return ArenaSetting(
+            extra=_SMALL_SEGMENTS,
+            data_dirs={number: path / "data" for number, path in paths.items()},
+            log_paths={number: path / "log" for number, path in paths.items()},
+        )
+
+    def _lose_power(self, stage: Stage, nodes: Sequence[ArenaNode]) -> None:
+        lose_power(*((node, self._devices[node.name]) for node in nodes))
+        stage.forgetful.update(node.name for node in nodes)
+
+    def heal(self, stage: Stage) -> None:
+        for device in self._devices.values():
+            device.heal()
+        for node in stage.arena.nodes:
+            if not node.is_running:
+                node.start()
+
+    def clean_up(self) -> None:
+        self._mounts.close()
+
+
+class PowerLoss(OnDevices):
+    """Processes, memory and unflushed writes are gone; then the members start again."""
+
+    row = 12
+
+    def __init__(self, who: str) -> None:
+        super().__init__()
+        self.who = who
+        self.name = f"power loss of {'all members' if who == 'all' else f'the {who}'}"
+
+    def inject(self, stage: Stage) -> None:
+        nodes = stage.arena.arena_nodes if self.who == "all" else [stage.victim(self.who)]
+        self._lose_power(stage, nodes)
+        stage.strikes += len(nodes)
+        if self.who != "all":
+            stage.note(f"writes resumed after {stage.wait_writes(1, 'without it'):.2f} s")
+            stage.hold(0.5)
+
+
+class Incident(NamedTuple):
+    """What happens to whose devices, for how long, and how it ends."""
+
+    trouble: str
+    who: str
+    ending: str = "recovery"
+    seconds: float = 4.0
+
+    def __str__(self) -> str:
+        return f"{self.trouble} at {self.who} for {self.seconds:.1f} s, then {self.ending}"
+
+
+def draw_incident(seed: int) -> Incident:
+    """Return the incident of a seed. Consecutive seeds go through all endings."""
+    rng = random.Random(seed)
+    trouble = rng.choice([*TROUBLES, "a stall", "a stall"])
+    return Incident(trouble, rng.choice(_WHO), _ENDINGS[seed % len(_ENDINGS)], rng.uniform(1, 6))
+
+
+class DeviceTrouble(OnDevices):
+    """Incidents in turn. Every member must take writes again after each of them."""
+
+    row = 22
+    slowdown = 2
+
+    def __init__(
+        self,
+        *incidents: Incident,
+        file_system: str = "ext4",
+        say: Callable[[str], object] = lambda _: None,
+    ) -> None:
+        super().__init__(file_system)
+        self._incidents, self._say = incidents, say
+        self.name = f"{file_system}: {incidents[0]}" if len(incidents) == 1 else file_system
+
+    def inject(self, stage: Stage) -> None:
+        for incident in self._incidents:
+            began = time.monotonic()
+            self._suffer(stage, incident)
+            stage.strikes += 1
+            self.heal(stage)
+            stage.arena.wait_serving()
+            for name in stage.arena.members:
+                _expect_writes(stage, name, incident)
+            self._say(f"  {incident}: took {time.monotonic() - began:.0f} s")
+
+    def _suffer(self, stage: Stage, incident: Incident) -> None:
+        nodes = _victims(stage, incident.who)
+        wals = [psutil.Process(node.actor("wal-0").pid) for node in nodes]
+        for node in nodes:
+            TROUBLES[incident.trouble](self._devices[node.name])
+        stage.hold(incident.seconds)
+        if len(nodes) == 1:
+            stage.wait_writes(_WRITES_AFTER, f"during {incident}")
+        stage.expect(not any(node.has_ended for node in nodes), f"a member exited: {incident}")
+        match incident.ending:
+            case "a kill":
+                self._kill(nodes, Device.heal)
+            case "a kill of wal":
+                for wal in wals:
+                    wal.kill()
+                stage.hold(0.5)
+            case "EIO":
+                self._fail(stage, nodes)
+            case "power loss":
+                self._lose_power(stage, nodes)
+            case "power loss of all":
+                self._lose_power(stage, stage.arena.arena_nodes)
+
+    def _kill(self, nodes: Sequence[ArenaNode], release: Callable[[Device], None]) -> None:
+        """Kill the members. A process that waits for its device ends only after ``release``."""
+        processes = kill_processes(nodes)
+        for node in nodes:
+            release(self._devices[node.name])
+        for node in nodes:
+            node.wait_exit(processes)
+
+    def _fail(self, stage: Stage, nodes: Sequence[ArenaNode]) -> None:
+        """Fail the devices, then mount them again. A store in memory survives that."""
+        for node in nodes:
+            self._devices[node.name].fail()
+        stage.wait(lambda: all(node.has_ended for node in nodes), _EXIT_SECONDS)
+        self._kill(nodes, Device.cut_power)
+        for node in nodes:
+            self._devices[node.name].remount()
+            stage.forgetful.add(node.name)
+
+
+def _victims(stage: Stage, who: str) -> list[ArenaNode]:
+    if who in ("the leader", "a follower"):
+        return [stage.victim(who.split()[1])]
+    return stage.rng.sample(stage.arena.arena_nodes, 2 if who == "two members" else 3)
+
+
+def _expect_writes(stage: Stage, name: str, incident: Incident) -> None:
+    goal = stage.load.writes_at(name) + _WRITES_AFTER
+    has_writes = stage.wait(lambda: stage.load.writes_at(name) >= goal)
+    stage.expect(has_writes, f"no writes at {name} after {incident}")
