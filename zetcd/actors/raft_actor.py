@@ -19,6 +19,7 @@ import structlog
 from zetcd.actors.actor import APPLY, SNAPSHOT, SUPERVISOR, WAL, WATCH, Actor, gateway_addresses
 from zetcd.actors.raft.answer_route import AnswerRoute
 from zetcd.actors.raft.apply_feed import ApplyFeed
+from zetcd.actors.raft.aside import AsideCheck
 from zetcd.actors.raft.health import HealthExchange, with_standing, with_store_kept
 from zetcd.actors.raft.history_log import HistoryLog
 from zetcd.actors.raft.liveness import LivenessCheck
@@ -200,6 +201,7 @@ class RaftActor(Actor):
         self._ticker = Ticker(config.raft_tick_seconds(), self.clock.now())
         self._metrics = RaftMetrics(self._node_id, config.election_timeout / 1000)
         self._health = HealthExchange(config, self._peers, links)
+        self._aside = AsideCheck(self.mailbox, config, self._health, self._liveness)
         self._route = AnswerRoute(setting, links)
         self._changes = MemberChanges(config, self._peers, links, self._route)
         self._reads = Reads(setting, links, self._route, self._metrics)
@@ -306,6 +308,7 @@ class RaftActor(Actor):
     def _after_ticks(self, core: RawNode, now: float) -> None:
         """Tell the others what has changed since the last time."""
         self._release.tell(core)
+        self._aside.check(core, now, has_store=self._is_apply_synced)
         self._report_health(core, now)
         self._history_log.check(core, now)
         self._new_log.tell(core, self._info, now)
@@ -440,6 +443,7 @@ class RaftActor(Actor):
             self._snapshot_urls = ()
             self.mailbox.send(SNAPSHOT, self._reachable)
         self._reads.forget(neighbour)
+        self._aside.neighbour_started(neighbour)
         self.mailbox.send(neighbour, self._info)
 
     def _on_wal_state(self, state: WalState) -> None:
@@ -450,7 +454,7 @@ class RaftActor(Actor):
     def _on_apply_state(self, state: ApplyState) -> None:
         self._apply_state = state
         self._is_apply_synced = True
-        self._liveness.apply.heard()
+        self._liveness.apply_started()
         if self._core is None:
             self._start_core()
         else:

@@ -146,6 +146,8 @@ class ProposalQueue:
         self._large_bytes = 0
         self._batches: dict[int, _Batch] = {}
         self._slots_used = 0
+        #: When the first proposal since the last answer left.
+        self._unanswered_since = float("inf")
         self._awaits_leader = awaits_leader
         self._has_leader = False
         #: Monotonic seconds until which nothing is proposed, 0 = it may be at once.
@@ -182,6 +184,13 @@ class ProposalQueue:
     def is_backed_up(self) -> bool:
         """Whether large requests fill the next batch. Small ones do not count: they may never stop coming."""
         return self._large_bytes >= self._batch_bytes_max
+
+    def is_stalled(self, now: float) -> bool:
+        """Return whether writes wait, and no proposal has been answered for an election timeout."""
+        return (
+            bool(self._batches or self._waiting)
+            and now - self._unanswered_since >= self._relay_seconds
+        )
 
     def take(self, now: float) -> list[Propose]:
         """Return the proposals that may leave at ``now``, in monotonic seconds."""
@@ -273,6 +282,8 @@ class ProposalQueue:
         holds_slot = not is_physical_compaction(pendings[0])
         self._batches[batch_id] = _Batch(pendings, self._term, now, expires, holds_slot)
         self._slots_used += holds_slot
+        if holds_slot:
+            self._unanswered_since = min(self._unanswered_since, now)
         self.batches_count += 1
         self.requests_count += len(pendings)
         return Propose(batch_id, data)
@@ -310,6 +321,7 @@ class ProposalQueue:
     def results(self, results: ApplyResults) -> None:
         """Hand the results of a batch to those who wait for them."""
         self.results_count += 1
+        self._unanswered_since = float("inf")
         pendings = self._remove(results.batch_id)
         if not pendings:
             return
@@ -433,6 +445,11 @@ class ProposalQueue:
     def waiting_count(self) -> int:
         """Requests not yet proposed."""
         return len(self._waiting)
+
+    @property
+    def proposed_count(self) -> int:
+        """Requests in proposals without an answer."""
+        return sum([len(batch.pendings) for batch in self._batches.values()])
 
     @property
     def inflight_count(self) -> int:

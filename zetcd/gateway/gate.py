@@ -34,7 +34,7 @@ from zetcd.gateway.pending import INSIDE, Pending, Replies, begun_nothing
 from zetcd.gateway.read_rounds import ReadRounds
 from zetcd.health.serving import Need, Obstacle, ServingState
 from zetcd.messages.base import Message
-from zetcd.messages.cluster import AlarmAction, AlarmRequest
+from zetcd.messages.cluster import AlarmAction, AlarmRequest, HashKVRequest
 from zetcd.messages.kv import TxnRequest
 from zetcd.messages.lease import LeaseLeasesRequest
 from zetcd.mvcc.validation import is_read_only, is_serializable
@@ -70,6 +70,8 @@ Confirmed = Callable[[bool], None]
 _FORWARDED: Final = kinds_with(Authorized.LATER)
 #: A list of leases is read from the store too, but has no field to ask for an old one.
 _LOCAL: Final = kinds_with(Route.STORE, Route.MAINTENANCE) - {LeaseLeasesRequest}
+_FOR_THIS_MEMBER: Final = kinds_with(Route.MAINTENANCE) | {HashKVRequest}
+_READS: Final = kinds_with(Route.STORE, Route.LESSOR, Route.LOGIN)
 
 
 def need_of(request: Message) -> Need:
@@ -90,6 +92,25 @@ def need_of(request: Message) -> Need:
 def needs_primary(request: Message) -> bool:
     """Return whether a request also has `Need.PRIMARY`."""
     return not CALLS[type(request)].is_for_standbys and need_of(request) is not Need.LOCAL
+
+
+def is_for_any_member(request: Message) -> bool:
+    """Return whether a request also has `Need.CLIENTS`."""
+    return type(request) not in _FOR_THIS_MEMBER and not is_status(request)
+
+
+def can_move(pending: Pending) -> bool:
+    """Return whether nothing was done for a client's open request, so that another member can take it."""
+    if pending.is_proposed or pending.parts_bytes or pending.credentials is INSIDE:
+        return False
+    return is_for_any_member(pending.request)
+
+
+def passes_writes(request: Message) -> bool:
+    """Return whether a request can be answered while the log takes no entries."""
+    if isinstance(request, TxnRequest):
+        return is_read_only(request)
+    return type(request) in _READS or is_status(request)
 
 
 class Confirmation(Message, frozen=True):

@@ -42,6 +42,9 @@ class Gateway:
         )
         self.watches: Watches = Watches(self.service, options)
         self.slow_requests = slow_requests
+        #: The member sends its clients to other members.
+        self.is_aside = False
+        self._reserve_count = options.limits.pending_requests_max // 4
 
     def _users_and_keys(self) -> Iterable[tuple[str, bytes]]:
         return self.watches.users_and_keys()
@@ -49,6 +52,11 @@ class Gateway:
     def _is_connected(self, number: int) -> bool:
         """Return whether the connection with this number is still open."""
         raise NotImplementedError
+
+    def _has_reserve(self, pending_count: int) -> bool:
+        """Return whether a read may exceed the limit of requests: writes must not take all the room."""
+        reserve = self._reserve_count
+        return pending_count < min(self.service.writes_count(), 4 * reserve) + reserve
 
     def step_node(self, message: Message, now: float) -> None:
         """Consume one message from inside the node."""
@@ -76,6 +84,16 @@ class Gateway:
 
     def say_goodbye(self) -> None:
         """End everything that clients have open: the member stops, or serves no data any more."""
+        raise NotImplementedError
+
+    def follow_standing(self, now: float) -> None:
+        """Step aside or return, if the member's standing now asks for that."""
+        was_aside, self.is_aside = self.is_aside, bool(self.service.standing.why_aside())
+        if self.is_aside and not was_aside:
+            self._step_aside(now)
+
+    def _step_aside(self, now: float) -> None:
+        """Send away the streams, and the requests of which nothing was done. Proposed writes keep waiting."""
         raise NotImplementedError
 
     def wake_at(self) -> float:

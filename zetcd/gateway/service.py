@@ -452,6 +452,14 @@ class Service:
         """
         return self._to.proposals.is_backed_up and not self.leader_absence.has_lasted
 
+    def writes_count(self) -> int:
+        """Return how many writes are queued or proposed."""
+        return self._to.proposals.waiting_count + self._to.proposals.proposed_count
+
+    def are_writes_stalled(self, now: float) -> bool:
+        """Return whether writes pile up because none completes, as when most members' disks stall."""
+        return self._to.proposals.is_stalled(now)
+
     @property
     def has_leader(self) -> bool:
         """Whether this member knows a leader."""

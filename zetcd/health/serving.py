@@ -64,6 +64,8 @@ class Obstacle(Enum):
     STANDBY = 9
     #: It repairs a damaged file, and other members can answer.
     REPAIRING = 10
+    #: It lags behind another member that serves (`zetcd.health.aside`).
+    ASIDE = 11
 
 
 class Need(Enum):
@@ -87,6 +89,8 @@ class Need(Enum):
     VOTE = 8
     #: Beside its other need: what changes keys, leases or users, and linearizable reads of keys.
     PRIMARY = 9
+    #: Beside its other need: what another member could answer too. An obstacle sends the client there.
+    CLIENTS = 10
 
 
 _OF_STORE: Final = (
@@ -108,9 +112,16 @@ _OBSTACLES: Final[Mapping[Need, tuple[Obstacle, ...]]] = {
     Need.CURRENT: (Obstacle.STOPPING, *_OF_STORE, Obstacle.LEARNER),
     Need.CURRENT_AT_VOTER: (Obstacle.STOPPING, *_OF_STORE, Obstacle.LEARNER, Obstacle.NO_VOTE),
     Need.READING: _OF_STORE,
-    Need.QUORUM_NOW: (Obstacle.STOPPING, Obstacle.CONTRADICTED, Obstacle.NO_LEADER, *_OF_STORE),
+    Need.QUORUM_NOW: (
+        Obstacle.STOPPING,
+        Obstacle.CONTRADICTED,
+        Obstacle.NO_LEADER,
+        *_OF_STORE,
+        Obstacle.ASIDE,
+    ),
     Need.VOTE: (Obstacle.CONTRADICTED, Obstacle.LEARNER, Obstacle.NO_VOTE),
     Need.PRIMARY: (Obstacle.HELD, Obstacle.STANDBY),
+    Need.CLIENTS: (Obstacle.REPAIRING, Obstacle.ASIDE),
 }
 
 
@@ -123,6 +134,8 @@ class ServingState:
         self.is_stopping = False
         #: What the supervisor is repairing; empty = nothing.
         self.repaired_part = ""
+        #: Why raft has this member step aside; empty if it does not.
+        self.aside_reason = ""
         #: The applied member table lists it as a voter; raft may hear of a promotion later.
         self.is_listed_as_voter = False
         #: Its log has had the cluster's data, and `needed_index` covers that.
@@ -187,6 +200,8 @@ class ServingState:
             return self.store_index < self.needed_index
         if obstacle is Obstacle.NOT_CAUGHT_UP:
             return not self.has_caught_up
+        if obstacle is Obstacle.ASIDE:
+            return bool(self.aside_reason)
         if obstacle is Obstacle.CONTRADICTED or obstacle is Obstacle.REPAIRING:
             is_repair = obstacle is Obstacle.REPAIRING
             return bool(self.repaired_part if is_repair else self.info.contradiction)
@@ -194,10 +209,9 @@ class ServingState:
             return self.info.is_learner and not self.is_listed_as_voter
         if obstacle is Obstacle.NO_VOTE:
             return self.info.is_recovering
-        if obstacle is Obstacle.HELD:
-            return self.record.phase is not Phase.OPEN
-        if obstacle is Obstacle.STANDBY:
-            return self.record.is_standby
+        if obstacle is Obstacle.HELD or obstacle is Obstacle.STANDBY:
+            is_hold = obstacle is Obstacle.HELD
+            return self.record.phase is not Phase.OPEN if is_hold else self.record.is_standby
         return self.is_stopping if obstacle is Obstacle.STOPPING else not self.info.leader
 
     def explain(self, obstacle: Obstacle) -> str:
@@ -209,6 +223,7 @@ class ServingState:
             Obstacle.STOPPING: "the member is stopping",
             Obstacle.CONTRADICTED: f"this member serves no data: {self.info.contradiction}",
             Obstacle.REPAIRING: f"this member repairs its {self.repaired_part}; ask another one",
+            Obstacle.ASIDE: f"this member has stepped aside: {self.aside_reason}; ask another one",
             Obstacle.NOT_CAUGHT_UP: "this member has not caught up with its cluster yet",
             Obstacle.BEHIND: (
                 f"this member replays its log: it has applied {self.store_index} "
@@ -220,6 +235,11 @@ class ServingState:
             Obstacle.HELD: HeldForCutover.text,
             Obstacle.STANDBY: IsStandby.text,
         }[obstacle]
+
+    def why_aside(self) -> str:
+        """Return why clients are sent to other members, as precisely as it is known; empty if they are not."""
+        obstacle = self.obstacle(Need.CLIENTS)
+        return "" if obstacle is None else self.explain(self.obstacle(Need.READING) or obstacle)
 
     def refusal(self, obstacle: Obstacle) -> ZetcdError:
         """Return the error for an obstacle. Those of learners and standbys are final; else clients ask again."""

@@ -55,7 +55,8 @@ Worked example
 
 Tags
     1-63 requests of clients · 64-119 their responses · 120-129 session frames · 130-149 raft peers ·
-    150-169 storage · 170-255 within the node · 300-319 a standby. A tag is never reused; `codec.TAGS` is the registry.
+    150-169 storage · 170-255 within the node · 300-319 a standby · 320-349 within the node.
+    A tag is never reused; `codec.TAGS` is the registry.
 
 Not implemented
     Compression, and separate raw frames for large values: a message is one ZeroMQ frame.

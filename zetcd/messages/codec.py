@@ -8,6 +8,7 @@ from typing import Any, Final, TypeVar, get_args
 import msgspec
 
 from zetcd.messages import (
+    aside,
     auth,
     browse,
     client,
@@ -44,6 +45,7 @@ def _registry() -> dict[int, type[Message]]:
     """Return every tagged message class by its tag, refusing duplicates."""
     tags: dict[int, type[Message]] = {}
     for module in (
+        aside,
         auth,
         browse,
         client,

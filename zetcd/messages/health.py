@@ -192,6 +192,8 @@ class MemberReport(Message, frozen=True):
     contradiction: str = ""
     #: None = it knows of no downgrade.
     downgrade: DowngradeProgress | None = None
+    #: Its store is too far behind the cluster to serve clients (`zetcd.health.aside`).
+    is_lagging: bool = False
 
 
 class ClusterView(Message, frozen=True, tag=254):

@@ -33,7 +33,10 @@ def standing_of(store_index: int | None = 5, **info) -> ServingState:
     ],
 )
 def test_what_a_member_may_answer(standing: ServingState, allowed: set[Need]) -> None:
-    assert {need for need in Need if standing.obstacle(need) is None} == allowed | {Need.PRIMARY}
+    assert {need for need in Need if standing.obstacle(need) is None} == allowed | {
+        Need.PRIMARY,
+        Need.CLIENTS,
+    }
 
 
 def test_a_rebuilt_store_does_not_take_a_role_back() -> None:

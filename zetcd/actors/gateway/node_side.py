@@ -45,6 +45,7 @@ from zetcd.gateway.watches.watches import ToWatch
 from zetcd.health.evidence import CAUSE_FACT, DETAIL_FACT
 from zetcd.keys.encryption import read_keys
 from zetcd.membership import is_started
+from zetcd.messages.aside import StepAside
 from zetcd.messages.base import Message
 from zetcd.messages.codec import UnionDecoder, encode
 from zetcd.messages.damage import Repairing
@@ -92,6 +93,7 @@ _Inbox = (
     | ActorGone
     | LeaderInfo
     | Repairing
+    | StepAside
     | MemberTable
     | RoleChanged
     | AuthChanged
@@ -288,6 +290,8 @@ class GatewayActor(Actor, Generic[G]):
         if neighbour == WATCH:
             self._taken_bytes = 0
         self._core.neighbour_started(neighbour.role, self.clock.now())
+        if neighbour == RAFT:
+            self._on_aside("", self.clock.now())
         if neighbour == APPLY:
             # Apply may put a new file in the place of one it does not trust. It has done so, or
             # not, by the time it sends its first message: the member table.
@@ -305,7 +309,10 @@ class GatewayActor(Actor, Generic[G]):
             self._on_leader_info(message, now)
             return
         if type(message) is Repairing:
-            self._on_repairing(message)
+            self._on_repairing(message, now)
+            return
+        if type(message) is StepAside:
+            self._on_aside(message.reason, now)
             return
         if type(message) is TrafficQuery:
             if self._traffic_report is None:
@@ -338,10 +345,15 @@ class GatewayActor(Actor, Generic[G]):
         if record.phase is Phase.HELD:
             self.mailbox.send(APPLY, HoldConfirmed(record.attempt))
 
-    def _on_repairing(self, repairing: Repairing) -> None:
+    def _on_aside(self, reason: str, now: float) -> None:
+        self._core.service.standing.aside_reason = reason
+        self._core.follow_standing(now)
+
+    def _on_repairing(self, repairing: Repairing, now: float) -> None:
         service = self._core.service
         service.standing.repaired_part = repairing.part or ""
         service.gate.changed()
+        self._core.follow_standing(now)
         if repairing.part and not self._is_published:
             # Its store may know no members for a long time, and clients would wait for their refusal.
             self._is_published = True

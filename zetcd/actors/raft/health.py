@@ -1,7 +1,8 @@
 """Exchanges health reports with the other members, and collects what a verdict rests on (`zetcd.health`).
 
 A report travels in a `PeerIntroduction` without URLs, which versions before 0.3.0 ignore silently.
-Nothing here influences raft: a report that is lost or wrong only changes what people are shown.
+Nothing here influences consensus: a report that is lost or wrong only changes what people are shown, and whether
+this member steps aside.
 """
 
 from __future__ import annotations
@@ -14,6 +15,7 @@ from zetcd import __version__
 from zetcd.actors.raft.history_log import describe
 from zetcd.actors.raft.peers import Peers
 from zetcd.config import Config
+from zetcd.health.aside import serves
 from zetcd.health.recent import Recent
 from zetcd.messages.codec import encode
 from zetcd.messages.health import (
@@ -54,6 +56,9 @@ class HealthExchange:
         self._downgrade = DowngradeProgress(0, "")
         #: The newest report of each member, and when it came.
         self._reports: dict[NodeID, tuple[MemberReport, float]] = {}
+        #: The voters whose newest report says that they serve.
+        self._serving: set[NodeID] = set()
+        self._is_lagging = False
         self._at_damage_limit: set[NodeID] = set()
         self._next_report = 0.0
         self._committed = Recent(_BEHIND_SECONDS)
@@ -72,6 +77,21 @@ class HealthExchange:
         """Take wal's word on a downgrade."""
         self._downgrade = progress
 
+    def set_lagging(self, *, is_lagging: bool) -> None:
+        """Note whether this member is too far behind to serve; the others hear of a change at once."""
+        if is_lagging != self._is_lagging:
+            self._is_lagging, self._next_report = is_lagging, 0.0
+
+    def applied_elsewhere(self, core: RawNode, now: float) -> Index | None:
+        """Return the highest applied index among the other voters that serve; None if none is known."""
+        since, histories = now - self._fresh_seconds, (0, core.history.history.id)
+        applied = [
+            report.applied
+            for report, at in self._reports.values()
+            if at >= since and report.id in self._serving and report.history in histories
+        ]
+        return max(applied, default=None)
+
     def _downgrade_progress(self) -> DowngradeProgress | None:
         version = self._peers.table.table.cluster_version
         if not version.is_downgrade:
@@ -81,7 +101,11 @@ class HealthExchange:
 
     def received(self, report: MemberReport, now: float) -> None:
         """Take the report of another member."""
-        if any(each.id == report.id for each in self._peers.table.members()):
+        member = next((each for each in self._peers.table.members() if each.id == report.id), None)
+        if member is not None:
+            self._serving.discard(report.id)
+            if not member.is_learner and serves(report):
+                self._serving.add(report.id)
             self._reports[report.id] = (report, now)
             self._at_damage_limit.discard(report.id)
             if report.condition.repair.is_at_limit:
@@ -175,6 +199,7 @@ class HealthExchange:
             serves_from=self._info.serves_from,
             contradiction=self._info.contradiction,
             downgrade=self._downgrade_progress(),
+            is_lagging=self._is_lagging,
         )
 
     def _note(self, status: CoreStatus, now: float) -> None:

@@ -17,7 +17,7 @@ from zetcd.messages.storage import LivenessAnswer, LivenessQuery
 from zetcd.raft.liveness import Liveness
 from zetcd.raft.raw_node import RawNode
 from zetcd.runtime.mailbox import Address, Mailbox
-from zetcd.runtime.processes.activity import activity_of
+from zetcd.runtime.processes.activity import Activity, activity_of
 from zetcd.runtime.processes.process import is_stopped
 
 
@@ -39,10 +39,17 @@ class LivenessCheck:
         self._apply_pid = 0
         self._was_fit = True
         self._repair = ""
+        #: The stall for which this member has stepped aside; empty if there is none.
+        self.stall = ""
 
     def set_repairing(self, repairing: Repairing) -> None:
         """Take the supervisor's word on a repair."""
         self._repair = f"it repairs its {repairing.part}" if repairing.part else ""
+
+    def apply_started(self) -> None:
+        """Ask a new apply for its process id: one that is always at work is never asked because of silence."""
+        self.apply.heard()
+        self._mailbox.send(APPLY, LivenessQuery())
 
     def answered(self, sender: Address, answer: LivenessAnswer) -> None:
         """Take the answer of wal or apply."""
@@ -63,6 +70,7 @@ class LivenessCheck:
         reason = self._repair or self._liveness.unfit_reason(
             self._is_wal_stopped, self._is_apply_busy
         )
+        reason = reason or self.stall
         core.set_fit(is_fit=not reason)
         if preferred := core.take_preferred():
             self._log.info("handing over to a higher leader-priority", to=f"{preferred:016x}")
@@ -77,7 +85,11 @@ class LivenessCheck:
     def _is_wal_stopped(self) -> bool:
         return self.wal_pid != 0 and is_stopped(self.wal_pid)
 
-    def _is_apply_busy(self) -> bool:
+    def apply_activity(self) -> Activity | None:
+        """Return what the process of apply does; None if that is not known."""
         # Where both run in one process, as in the simulator, the kernel would speak of raft.
-        seen = None if self._apply_pid in (0, os.getpid()) else activity_of(self._apply_pid)
+        return None if self._apply_pid in (0, os.getpid()) else activity_of(self._apply_pid)
+
+    def _is_apply_busy(self) -> bool:
+        seen = self.apply_activity()
         return seen is not None and (seen.is_runnable or seen.waits_for_disk)

@@ -23,6 +23,7 @@ from zetcd.errors import (
     NoLeader,
     RequestTooManyRequests,
     Stopped,
+    Unhealthy,
     ZetcdError,
 )
 from zetcd.gateway.audit.slow_requests import SlowRequests
@@ -51,9 +52,11 @@ from zetcd.gateway.etcd.replies import EtcdReplies, Recipient
 from zetcd.gateway.etcd.requests import read_large_txn
 from zetcd.gateway.etcd.responses import Responses
 from zetcd.gateway.etcd.statuses import malformed, status_of
+from zetcd.gateway.etcd.turning_away import HANDSHAKE_DELAY_SECONDS, TurningAway
 from zetcd.gateway.etcd.unary import COUNTED_AS, RECIPES, Unary, unary_methods
 from zetcd.gateway.etcd.waiting_calls import WaitingCalls
 from zetcd.gateway.etcd.watch_calls import WatchCalls
+from zetcd.gateway.gate import can_move, is_for_any_member, passes_writes
 from zetcd.gateway.gateway import Gateway
 from zetcd.gateway.options import GatewayOptions
 from zetcd.gateway.pending import Credentials, Pending, begun_nothing
@@ -101,6 +104,8 @@ from zetcd.version import STORAGE_VERSION
 #: gRPC clients' metadata that asks for a member with a leader.
 _HAS_LEADER: Final = "hasleader"
 _TXN_PATH: Final = "/etcdserverpb.KV/Txn"
+_PUT_PATH: Final = "/etcdserverpb.KV/Put"
+_SNAPSHOT_PATH: Final = "/etcdserverpb.Maintenance/Snapshot"
 #: A smaller message has too few operations to take long.
 _LARGE_CALL_BYTES: Final = 16 * 1024
 #: Calls that have waited and begin in one turn.
@@ -162,6 +167,7 @@ class EtcdGateway(Gateway):
         )
         self._calls = SplitTransport(self.transport, self.http)
         self._waiting = WaitingCalls(self.transport, self.http)
+        self._away = TurningAway(self.transport, self.http)
         self._pending_max = options.limits.pending_requests_max
         self._responses = Responses(options.cluster_id, options.node_id)
         slow_requests = SlowRequests(options.slow_request_seconds)
@@ -277,6 +283,8 @@ class EtcdGateway(Gateway):
         try:
             if unary is not None:
                 self._begin_unary(call, unary)
+            elif self.is_aside and method not in self._local and method.path != _SNAPSHOT_PATH:
+                self._turn_away(call.token, call.head)
             elif method in self._recipe_starters:
                 self._refuse_without_leader(call.head)
                 if self.service.limits.is_active:
@@ -313,6 +321,9 @@ class EtcdGateway(Gateway):
             request = self._read_large_txn(call.message)
         else:
             request = unary.read(call.message)
+        if self.is_aside and is_for_any_member(request):
+            self._turn_away(call.token, call.head)
+            return
         if not self._info.leader:
             self._refuse_without_leader(call.head)
         self._submit(call.token, request, unary.asker, call.head, len(call.message), call.deadline)
@@ -324,20 +335,43 @@ class EtcdGateway(Gateway):
             return False
         if self._lacks_leader() and call.head.get(_HAS_LEADER) == "true":
             return False
+        if (self.is_aside and has_room) or self._passes_writes(call):
+            return False
         if not self._waiting.add(call):
             self.transport.refusals["request-memory"] += 1
             self._calls.finish(call.token, status_of(RequestTooManyRequests()))
         return True
 
+    def _passes_writes(self, call: Call) -> bool:
+        """Return whether a call need not wait, because it is no write and writes are what fills the gateway."""
+        method = call.head.method
+        if method.path == _PUT_PATH or len(call.message) > _LARGE_CALL_BYTES:
+            return False
+        if not self._has_reserve(self._replies.pending_count):
+            return False
+        if method.path == _TXN_PATH and not self.service.are_writes_stalled(self._now):
+            # Under mere load, decoding each transaction twice would cost more than it gains.
+            return False
+        unary = self._unary.get(method)
+        try:
+            return (
+                method in self._local if unary is None else passes_writes(unary.read(call.message))
+            )
+        except (DecodeError, ZetcdError):
+            return True
+
+    def _takes_large(self) -> bool:
+        return self.is_aside or not self.service.is_backed_up
+
     def _can_begin_waiting(self) -> bool:
         has_room = self._replies.pending_count < self._pending_max
-        return has_room and self._waiting.has_next(takes_large=not self.service.is_backed_up)
+        return has_room and self._waiting.has_next(takes_large=self._takes_large())
 
     def _begin_waiting(self) -> None:
         for _ in range(_WAITING_CALLS_PER_TURN):
             if not self._can_begin_waiting():
                 return
-            call = self._waiting.take(takes_large=not self.service.is_backed_up)
+            call = self._waiting.take(takes_large=self._takes_large())
             try:
                 self._on_call(call, has_waited=True)
             except Exception as error:
@@ -401,6 +435,9 @@ class EtcdGateway(Gateway):
         self.calls_count += 1
         self._client_versions.count(event.head)
         token = event.token
+        if self.is_aside:
+            self._turn_away(token, event.head)
+            return
         needs_leader = event.head.get(_HAS_LEADER) == "true"
         error: ZetcdError | None = None
         if self.service.is_draining:
@@ -559,6 +596,26 @@ class EtcdGateway(Gateway):
         for token in self._streams():
             self._end_stream(token, Stopped())
 
+    def follow_standing(self, now: float) -> None:
+        """Also keep balancers from choosing a new connection while the member stands aside."""
+        super().follow_standing(now)
+        self.transport.handshake_delay = HANDSHAKE_DELAY_SECONDS if self.is_aside else 0.0
+
+    def _step_aside(self, now: float) -> None:
+        self._now = self._replies.now = now
+        error = Unhealthy(self.standing.why_aside())
+        for token, credentials in self._streams().items():
+            self._away.leave(token, cast(Head, credentials), now)
+            self._end_stream(token, Stopped())
+        for pending in list(self._replies.waiting()):
+            # A negative id is a step of a longer call, whose earlier steps may have written.
+            if pending.request_id >= 0 and can_move(pending):
+                self._turn_away(pending.request_id, cast(Head, pending.credentials))
+                self._replies.fail(pending, error)
+
+    def _turn_away(self, token: int, head: Head) -> None:
+        self._away.refuse(token, head, self.standing.why_aside(), self._now)
+
     # --- once per turn ----------------------------------------------------------------------------
 
     def ready(self, now: float) -> EtcdReady:
@@ -571,6 +628,7 @@ class EtcdGateway(Gateway):
             self.http.guard(is_guarded=service.identity.is_enabled)
         watches.advance(now)
         if self._waiting.count:
+            self.transport.keep_windows_open(is_wanted=service.are_writes_stalled(now))
             self._begin_waiting()
         self._recipes.advance(now)
         self._endpoints.advance(now)

@@ -23,6 +23,7 @@ from zetcd.errors import (
     Stopped,
     TooManySessions,
     TxnTooDeep,
+    Unhealthy,
     UnknownMessage,
     UnsupportedVersion,
     ZetcdError,
@@ -30,6 +31,7 @@ from zetcd.errors import (
 from zetcd.gateway.audit.slow_requests import SlowRequests
 from zetcd.gateway.destinations import ToApply, ToRaft
 from zetcd.gateway.fencing import INDEX_PING, new_secret, write_id_start
+from zetcd.gateway.gate import can_move, is_for_any_member, passes_writes
 from zetcd.gateway.gateway import Gateway
 from zetcd.gateway.native.lenient import LenientDecoder
 from zetcd.gateway.native.replies import NativeReplies, error_frame, goaway_frame
@@ -84,6 +86,8 @@ RECONNECT_AFTER_STOP_MS: Final = 500
 #: Time without requests before that GOAWAY. Clients before 0.4.0 do not know `first_unread_id`:
 #: for them, a write that crosses it has an unknown outcome.
 _QUIET_SECONDS: Final = 0.05
+#: How long a session that is sent to another member may wait for the answers to its status calls.
+_LEAVE_SECONDS: Final = 0.25
 #: The longest name of a client that is remembered.
 _CLIENT_CHARACTERS_MAX: Final = 100
 
@@ -140,6 +144,8 @@ class NativeGateway(Gateway):
         self._blocked: dict[bytes, float] = {}
         #: GOAWAYs that the pipe did not take, and until when to try.
         self._farewells: dict[bytes, tuple[bytes, float]] = {}
+        #: Sessions that are about to be sent to another member, and when at the latest.
+        self._leaving: dict[bytes, float] = {}
         self._liveness_at = now
         #: While the member stops: when a request was last refused, or waited.
         self._busy_at = 0.0
@@ -312,10 +318,14 @@ class NativeGateway(Gateway):
         if header.deadline_ms:
             pending.client_deadline = now + header.deadline_ms / 1000
         self._replies.open(pending)
+        if self.is_aside and is_for_any_member(request):
+            self._turn_away(pending, now)
+            return
         if len(session.pending) > self._options.limits.session_requests_max or (
             self._replies.pending_count > self._options.limits.pending_requests_max
             # A session with one request has not filled the gateway.
             and len(session.pending) > 1
+            and not (passes_writes(request) and self._has_reserve(self._replies.pending_count - 1))
         ):
             count = len(session.pending) - 1
             self._replies.fail(
@@ -338,6 +348,10 @@ class NativeGateway(Gateway):
     def _on_stream(self, session: Session, header: FrameHeader, frame: bytes) -> None:
         """Take a frame of a watch stream; one that is refused ends the stream."""
         stream_id, body = header.request_id, memoryview(frame)[HEADER_BYTES:]
+        if self.is_aside:
+            # An ERR would end the watch for its user. After a GOAWAY, the client resumes it.
+            self._leave(session, session.last_seen)
+            return
         try:
             if header.type == _CREDIT:
                 self._watch.request(session, stream_id, _decode_credit(body))
@@ -378,6 +392,7 @@ class NativeGateway(Gateway):
         self._session_ids.discard(session.session_id)
         self._watch.session_closed(session)
         self._blocked.pop(routing_id, None)
+        self._leaving.pop(routing_id, None)
 
     def _dismiss(self, session: Session, reason: str, reconnect_after_ms: int = 0) -> None:
         """End a session from this side."""
@@ -463,6 +478,29 @@ class NativeGateway(Gateway):
         for session in list(self._sessions.values()):
             self._dismiss(session, "the member is stopping", RECONNECT_AFTER_STOP_MS)
 
+    def _step_aside(self, now: float) -> None:
+        self._replies.now = now
+        for session in self._watch.sessions():
+            self._leave(session, now)
+        for pending in list(self._replies.waiting()):
+            if can_move(pending):
+                self._turn_away(pending, now)
+
+    def _turn_away(self, pending: Pending, now: float) -> None:
+        """Refuse a request as safe to repeat, and send its client to another member."""
+        self._replies.fail(pending, Unhealthy(self.service.standing.why_aside()))
+        self._leave(cast(Session, pending.owner), now)
+
+    def _leave(self, session: Session, now: float) -> None:
+        self._leaving.setdefault(session.routing_id, now + _LEAVE_SECONDS)
+
+    def _end_leaving(self, now: float) -> None:
+        reason = self.service.standing.why_aside() or "this member had stepped aside"
+        for routing_id, until in list(self._leaving.items()):
+            session = self._sessions[routing_id]
+            if now >= until or not session.pending:
+                self._send_away(session, reason)
+
     # --- once per turn ----------------------------------------------------------------------------
 
     def ready(self, now: float) -> GatewayReady:
@@ -478,6 +516,8 @@ class NativeGateway(Gateway):
         self.watches.advance(now)
         service.advance(now)
         self._watch.take(self._replies.frames)
+        if self._leaving:
+            self._end_leaving(now)
         frames = self._replies.take()
         if self._blocked:
             frames = self._with_outboxes(frames, now)
@@ -538,6 +578,8 @@ class NativeGateway(Gateway):
         wake_at = min(self._liveness_at, due_at, self.service.wake_at())
         if self._blocked:
             wake_at = min(wake_at, *self._blocked.values())
+        if self._leaving:
+            wake_at = min(wake_at, *self._leaving.values())
         return wake_at
 
     def metrics(self) -> tuple[Figure, ...]:

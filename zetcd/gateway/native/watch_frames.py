@@ -91,6 +91,10 @@ class WatchFrames:
             client = self._clients[session.session_id] = _Client(self, session)
         return client
 
+    def sessions(self) -> list[Session]:
+        """Return the sessions that have an open stream."""
+        return [client.session for client in self._clients.values() if client.streams]
+
     def session_closed(self, session: Session) -> None:
         """Forget the session's streams, here and in watch."""
         client = self._clients.pop(session.session_id, None)

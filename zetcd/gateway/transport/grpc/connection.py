@@ -47,6 +47,7 @@ class Shared:
         "head_reader",
         "holding",
         "intake_bytes",
+        "keeps_windows_open",
         "long_blocks",
         "options",
         "queued_bytes",
@@ -87,6 +88,8 @@ class Shared:
         self.granted: OrderedDict[int, Connection] = OrderedDict()
         self.intake_bytes = 0
         self.waiting_bytes = 0
+        #: Calls that wait for the application close no connection's window.
+        self.keeps_windows_open = False
         #: Tokens by deadline, and numbers of connections by when they must be checked.
         self.deadlines: TimerWheel[int] = TimerWheel()
         self.connection_timers: TimerWheel[int] = TimerWheel()
@@ -130,6 +133,8 @@ class Connection:
         self.greeting = b""
         self.is_http2 = False
         self.has_settings = False
+        #: Nothing is written before this time, unless a request comes; 0: output is not delayed.
+        self.silent_until = 0.0
         #: Bytes of a frame whose end is missing.
         self.partial = b""
         self.routes = RouteReader(shared.head_reader, common_name)
@@ -180,14 +185,22 @@ class Connection:
         #: Point in time at which `liveness.check` runs again, and its slot.
         self.timer_at = float("inf")
         self.timer_slot = 0
-        self.is_draining = False
-        self.drain_until = float("inf")
-        #: New streams are ignored: the last GOAWAY is out.
-        self.is_last_call_over = False
+        self._start_welcome()
         #: Messages and full DATA frames since an idle frame came: they bring such frames with them.
         self.useful_count = 0
         self.resets = TokenBucket(options.resets_per_second, options.resets_burst)
         self.idle_frames = TokenBucket(options.idle_frames_per_second, options.idle_frames_burst)
+
+    def _start_welcome(self) -> None:
+        """Start with a client that is welcome."""
+        self.is_draining = False
+        self.drain_until = float("inf")
+        #: New streams are ignored: the last GOAWAY is out.
+        self.is_last_call_over = False
+        #: Calls that the last GOAWAY will report as unread. From the first of them on, new streams are ignored.
+        self.unread_ids: dict[int, None] = {}
+        #: With such calls: the highest stream that was not ignored.
+        self.last_taken_id = 0
 
     def _start_intake(self, now: float) -> None:
         """Start without bytes of requests."""

@@ -3,6 +3,7 @@
 * A request that is larger than a stream's window needs a *grant*: a window for all the rest of it. Connections take
   turns at grants. So a few requests arrive whole, instead of all of them half.
 * A connection whose calls wait for the application gets no new window of its own while there are many such calls.
+  That would also stop its reads and renewals, so the application suspends this rule while no write completes.
 
 Invariants
     - No deadlock: a window stays closed only for bytes that leave without it. Those are granted requests, which need
@@ -30,7 +31,8 @@ def open_connection_window(connection: Connection) -> None:
     """The same for a connection, unless its calls wait among too many."""
     options = connection.options
     window = options.connection_window_bytes
-    is_held = connection.waiting_bytes > 0 and (
+    may_hold = connection.waiting_bytes > 0 and not connection.shared.keeps_windows_open
+    is_held = may_hold and (
         connection.waiting_bytes >= options.intake_bytes_max
         or connection.shared.intake_bytes >= options.process_intake_bytes_max
     )

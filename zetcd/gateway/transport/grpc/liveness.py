@@ -12,8 +12,16 @@ from __future__ import annotations
 
 from typing import Final
 
+from zetcd.errors import Code
 from zetcd.gateway.transport.grpc.connection import Connection, Shared
-from zetcd.gateway.transport.grpc.sending import close_connection, end_connection, release_acks
+from zetcd.gateway.transport.grpc.sending import (
+    close_connection,
+    end_connection,
+    forget,
+    release_acks,
+    reset,
+)
+from zetcd.gateway.transport.grpc.stream import FOREIGN, Stream
 from zetcd.http2.codes import ConnectionFault, ErrorCode
 from zetcd.http2.frames import LOW_31_BITS, pack_goaway, pack_ping
 
@@ -98,6 +106,10 @@ def check(connection: Connection, now: float) -> None:
     connection.timer_at, connection.timer_slot = float("inf"), 0
     if connection.is_closed:
         return
+    if now < connection.silent_until:
+        set_timer(connection, connection.silent_until, now)
+    else:
+        connection.silent_until = 0.0
     options = connection.options
     if not connection.has_settings:
         if now >= connection.connected_at + options.handshake_timeout:
@@ -165,8 +177,34 @@ def end_last_call(connection: Connection) -> None:
     """Ignore new streams from now on, and close once there are none."""
     if not connection.is_last_call_over and not connection.is_closed:
         connection.is_last_call_over = True
-        connection.put(pack_goaway(connection.last_stream_id, ErrorCode.NO_ERROR, "graceful_stop"))
+        connection.put(pack_goaway(_last_read_id(connection), ErrorCode.NO_ERROR, "graceful_stop"))
+        for stream_id in connection.unread_ids:
+            reset(connection, stream_id, ErrorCode.REFUSED_STREAM)
     close_if_done(connection)
+
+
+def leave_unread(connection: Connection, stream: Stream) -> None:
+    """During a farewell, drop a call of which nothing was done; the client hears of it with the last GOAWAY."""
+    stream.head.method.metrics.end(Code.UNAVAILABLE, stream.began_at)
+    forget(connection, stream)
+    if connection.is_last_call_over:
+        reset(connection, stream.id, ErrorCode.REFUSED_STREAM)
+        return
+    if not connection.unread_ids:
+        connection.last_taken_id = connection.last_stream_id
+        for other in list(connection.streams.values()):
+            if not other.is_announced and not other.has_trailers and other.head is not FOREIGN:
+                connection.unread_ids[other.id] = None
+                leave_unread(connection, other)
+    connection.unread_ids[stream.id] = None
+
+
+def _last_read_id(connection: Connection) -> int:
+    """Return the stream above which nothing was done. gRPC's C core repeats only those, and no refused stream."""
+    last_id = connection.last_taken_id if connection.unread_ids else connection.last_stream_id
+    while last_id in connection.unread_ids:
+        last_id -= 2
+    return max(0, last_id)
 
 
 def close_if_done(connection: Connection) -> None:

@@ -280,7 +280,7 @@ def _open(connection: Connection, stream_id: int, head: Head) -> Stream:
 
 def _may_open(connection: Connection, stream_id: int) -> bool:
     """Whether one more stream is welcome; if not, the client is told, or knows already."""
-    if connection.is_last_call_over:
+    if connection.is_last_call_over or connection.unread_ids:
         return False
     shared, options = connection.shared, connection.options
     if len(connection.streams) >= options.streams_max or (
@@ -416,7 +416,7 @@ def _is_whole_call(stream: Stream, payload: bytes, bytes_max: int) -> bool:
 
 
 def _receive_late_data(connection: Connection, stream_id: int) -> None:
-    if stream_id in connection.reset_ids or connection.is_last_call_over:
+    if stream_id in connection.reset_ids or connection.is_last_call_over or connection.unread_ids:
         _spend_idle(connection)
         return
     if stream_id > connection.last_stream_id or not stream_id & 1:

@@ -33,6 +33,7 @@ from zetcd.gateway.transport.grpc.liveness import (
     acks_due,
     check,
     close_if_done,
+    leave_unread,
     release_due_acks,
     set_timer,
     start_farewell,
@@ -97,6 +98,8 @@ class Transport:
         self._now = 0.0
         self._last_number = 0
         self._is_draining = False
+        #: Seconds for which a new connection gets no SETTINGS. Balancers of gRPC use other servers meanwhile.
+        self.handshake_delay = 0.0
         #: Bytes of all connections, for ``etcd_network_client_grpc_*_bytes_total``.
         self.received_bytes = 0
         self.sent_bytes = 0
@@ -122,6 +125,9 @@ class Transport:
         connection = Connection(self._last_number, self._shared, now, common_name)
         self._connections[connection.number] = connection
         set_timer(connection, now + self.options.handshake_timeout, now)
+        if self.handshake_delay:
+            connection.silent_until = now + self.handshake_delay
+            set_timer(connection, connection.silent_until, now)
         return connection.number
 
     def receive(self, number: int, data: bytes, now: float) -> bytes | None:
@@ -149,7 +155,7 @@ class Transport:
             start_http2(connection)
         receive(connection, data, now)
         self._touch(connection)
-        if connection.is_paused:
+        if connection.is_paused or connection.silent_until:
             self._check_control_backlog(connection)
         return None
 
@@ -183,6 +189,13 @@ class Transport:
         """Say farewell to every client; what is still open after the grace is cut."""
         self._is_draining = True
         for connection in list(self._connections.values()):
+            start_farewell(connection, now, now + grace_seconds)
+            self._touch(connection)
+
+    def send_away(self, token: int, now: float, grace_seconds: float) -> None:
+        """Say farewell to the client of one call; what it still has open after the grace is cut."""
+        connection = self._connections.get(token >> STREAM_ID_BITS)
+        if connection is not None:
             start_farewell(connection, now, now + grace_seconds)
             self._touch(connection)
 
@@ -248,6 +261,13 @@ class Transport:
             finish(*found, status)
             self._touch(found[0])
 
+    def refuse_unread(self, token: int) -> None:
+        """After `send_away`, end a call of which nothing was done, so that gRPC repeats it."""
+        found = self._find(token)
+        if found is not None and not found[1].has_headers:
+            leave_unread(found[0], found[1])
+            self._touch(found[0])
+
     def send(self, token: int, message: bytes) -> Sent:
         """Send one of several messages."""
         found = self._find(token)
@@ -304,6 +324,15 @@ class Transport:
             count_waiting(connection, -size)
             open_connection_window(connection)
             self._touch(connection)
+
+    def keep_windows_open(self, *, is_wanted: bool) -> None:
+        """Say whether clients may continue to send while many of their calls wait; see `intake`."""
+        was_wanted, self._shared.keeps_windows_open = self._shared.keeps_windows_open, is_wanted
+        if is_wanted and not was_wanted:
+            for connection in self._connections.values():
+                if connection.waiting_bytes and not connection.is_closed:
+                    open_connection_window(connection)
+                    self._touch(connection)
 
     def calls_beside(self, token: int) -> int:
         """Return how many calls are open on the connection of a call."""
@@ -386,6 +415,8 @@ class Transport:
         outputs: list[Output] = []
         for number, connection in dirty.items():
             if connection.is_paused and not connection.is_closed:
+                continue
+            if connection.silent_until and not (connection.last_stream_id or connection.is_closed):
                 continue
             if connection.ready and not connection.is_closed:
                 pump(connection)

@@ -133,6 +133,8 @@ class Exchange:
     is_held: bool = False
     #: The client has said everything.
     has_ended: bool = False
+    #: The connection is closed after the answer.
+    is_last: bool = False
     #: The application was told of it and has not ended it.
     is_open: bool = False
     #: The head of the answer has been sent; what is wrong from here on cannot be said in it.

@@ -143,6 +143,12 @@ class HttpTransport:
             if connection.exchange is None:
                 connection.close()
 
+    def send_away(self, token: int) -> None:
+        """Let the answer to a call be the last one of its connection."""
+        found = self._find(token)
+        if found is not None:
+            found[1].is_last = True
+
     @property
     def is_drained(self) -> bool:
         """After `drain`: whether each request that has begun was taken, and no JSON waits to be translated."""

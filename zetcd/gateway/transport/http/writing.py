@@ -80,7 +80,7 @@ def begin_answer(connection: HttpConnection, exchange: Exchange, answer: HttpAns
     exchange.has_begun = True
     kind = (("Content-Type", answer.content_type),) if answer.content_type else ()
     headers = [*kind, *exchange.cors, *answer.headers]
-    if not exchange.has_ended or connection.shared.is_draining:
+    if not exchange.has_ended or exchange.is_last or connection.shared.is_draining:
         headers.append(("Connection", "close"))
     reason = _REASONS.get(answer.status, "")
     response = h11.Response(

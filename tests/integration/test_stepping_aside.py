@@ -1,0 +1,113 @@
+"""A member whose store stands still sends its clients to the others, and takes them again afterwards."""
+
+from __future__ import annotations
+
+import contextlib
+import http.client
+import json
+import subprocess
+from collections.abc import Iterator
+
+import grpc
+import pytest
+
+from bench.peers.build import BuildUnavailable, build_program
+from tests.integration.cluster import Cluster, Node, wait_until
+from tests.integration.test_failure_policy import stopped
+from zetcd.client import Client
+from zetcd.errors import Unhealthy
+from zetcd.gateway.etcd.proto import rpc_pb2 as pb
+from zetcd.messages.lease import LeaseKeepAliveRequest, LeaseKeepAliveResponse
+
+# Building etcd's client takes minutes where it was never built.
+pytestmark = [pytest.mark.integration, pytest.mark.timeout(2400)]
+
+_SENT_AWAY = "sending clients to other members"
+
+
+@pytest.fixture(scope="module")
+def cluster(tmp_path_factory) -> Iterator[Cluster]:
+    extra = "[supervisor]\nsilent-seconds-max = 600.0\n"
+    with Cluster(tmp_path_factory.mktemp("aside"), extra=extra) as cluster:
+        yield cluster
+
+
+def url_of(node: Node) -> str:
+    return f"http://127.0.0.1:{node.client_port}"
+
+
+def ask(node: Node, path: str, body: str | None = None) -> tuple[int, str]:
+    connection = http.client.HTTPConnection("127.0.0.1", node.client_port, timeout=60)
+    with contextlib.closing(connection):
+        connection.request("GET" if body is None else "POST", path, body)
+        answer = connection.getresponse()
+        return answer.status, answer.read().decode()
+
+
+@contextlib.contextmanager
+def aside(cluster: Cluster, node: Node) -> Iterator[None]:
+    """Stop a member's apply, write elsewhere, and wait until the member has stepped aside."""
+    count = node.log().count(_SENT_AWAY)
+    with stopped(node.actor("apply-0").pid):
+        with Client(cluster.endpoints_from(node)[1:], timeout=60) as client:
+            client.put(b"missed", b"1")
+        wait_until(lambda: node.log().count(_SENT_AWAY) > count, "it steps aside")
+        wait_until(lambda: "stepped aside" in ask(node, "/readyz")[1], "its gateway knows")
+        yield
+    wait_until(lambda: ask(node, "/readyz")[0] == 200, "it is ready again")
+    wait_until(node.is_serving, "it serves again")
+
+
+def test_clients_move_with_their_watches_while_status_and_probes_work(cluster):
+    node = cluster.followers()[0]
+    urls = [url_of(each) for each in sorted(cluster.nodes, key=lambda each: each is not node)]
+    with contextlib.ExitStack() as stack:
+        orders = [cluster.endpoints_from(node), urls] * 2
+        clients = [stack.enter_context(Client(each, timeout=60)) for each in orders]
+        leases = [client.lease_grant(600).id for client in clients]
+        watches = [client.watch(b"missed") for client in clients[:2]]
+        stack.enter_context(aside(cluster, node))
+
+        assert [watch.next(60).events[0].kv.value for watch in watches] == [b"1", b"1"]
+        for count, (client, lease) in enumerate(zip(clients, leases, strict=True), 1):
+            client.put(b"once", b"")
+            assert client.get(b"once").kvs[0].version == count
+            assert client.call(LeaseKeepAliveRequest(lease), LeaseKeepAliveResponse).ttl == 600
+
+        for endpoint in (node.endpoint, url_of(node)):
+            with Client(endpoint, timeout=60) as alone:
+                assert alone.status().raft_term
+                with pytest.raises(Unhealthy, match="stepped aside"):
+                    alone.get(b"once", timeout=2)
+        assert ask(node, "/livez")[0] == 200
+        assert ask(node, "/v3/maintenance/status", "{}")[0] == 200
+        assert ask(node, "/v3/kv/put", '{"key": "YQ=="}')[0] == 503
+
+
+def test_no_call_of_clientv3_or_of_a_balancing_grpc_client_fails(cluster):
+    try:
+        stories = build_program("stories")
+    except BuildUnavailable as error:
+        pytest.skip(f"no clientv3: {error}")
+    command = [stories, "rolling-restart", "8", *map(url_of, cluster.nodes)]
+    target = "ipv4:" + ",".join(f"127.0.0.1:{each.client_port}" for each in cluster.nodes)
+    node = cluster.followers()[1]
+
+    def calls() -> int:
+        return int(dict(node.actor("etcd-gateway-0").facts)["calls"])
+
+    def meet_it(call) -> None:
+        before = calls()
+        wait_until(lambda: call() and calls() >= before + 4, "calls have come to that member")
+
+    with aside(cluster, node):
+        with subprocess.Popen(command, stdin=subprocess.PIPE, stdout=subprocess.PIPE) as driver:
+            try:
+                assert driver.stdout.readline() == b"restart\n"
+                meet_it(lambda: True)
+                assert json.loads(driver.communicate(b"\n", timeout=120)[0])["errors"] == {}
+            finally:
+                driver.kill()
+        with grpc.insecure_channel(target, [("grpc.lb_policy_name", "round_robin")]) as channel:
+            put = channel.unary_unary("/etcdserverpb.KV/Put", pb.PutRequest.SerializeToString)
+            meet_it(lambda: put(pb.PutRequest(key=b"a"), timeout=60, wait_for_ready=True))

@@ -1,0 +1,138 @@
+"""What clients of each protocol are told by a member that steps aside, or whose writes are stalled."""
+
+from __future__ import annotations
+
+from tests.unit.gateway.etcd.stage import EtcdStage
+from tests.unit.gateway.stage import Stage, options_of
+from tests.unit.gateway.transport.grpc.peer import data, header_block, headers, message
+from zetcd.errors import Code, RequestTooManyRequests, RetryClass
+from zetcd.gateway.etcd.proto import rpc_pb2 as pb
+from zetcd.http2.frames import PING, PREFACE, RST_STREAM, WINDOW_UPDATE, pack_ping, pack_settings
+from zetcd.messages.kv import PutRequest, PutResponse, RangeRequest, RangeResponse
+
+PUT = pb.PutRequest(key=b"k")
+GET = pb.RangeRequest(key=b"k")
+
+
+def step_aside(stage, reason="it lags"):
+    stage.gateway.service.standing.aside_reason = reason
+    stage.gateway.follow_standing(stage.now)
+
+
+def test_only_calls_that_were_not_proposed_are_reported_as_unread():
+    stage = EtcdStage(options_of(batches_inflight_max=1))
+    peer = stage.peer()
+    read = stage.begin(peer, "KV/Range", GET)
+    proposed = stage.begin(peer, "KV/Put", PUT)
+    stage.turn()
+    queued = stage.begin(peer, "KV/Put", PUT)
+    unfinished = stage.begin(peer, "KV/Put", PUT, is_last=False)
+    stage.turn()
+    step_aside(stage)
+    stage.turn()
+    step_aside(stage, "")
+    peer.send(data(unfinished, b"", is_last=True))
+    stage.begin(peer, "KV/Put", PUT)
+    (ping,) = [frame for frame in peer.frames if frame.kind == PING]
+    peer.send(pack_ping(ping.payload, is_ack=True))
+    stage.finish()
+    assert peer.goaway()[0] == proposed
+    refused = {frame.stream_id for frame in peer.frames if frame.kind == RST_STREAM}
+    assert refused == {read, queued, unfinished}
+    assert peer.status(proposed)[0] == Code.OK
+    assert stage.gateway.service.header().revision == 2
+
+
+def test_clientv3_gets_the_status_after_which_it_repeats_a_write():
+    stage = EtcdStage()
+    peer = stage.peer()
+    step_aside(stage)
+    peer.send(headers(1, header_block("/etcdserverpb.KV/Put", (b"client-api-version", b"3.7"))))
+    peer.send(data(1, message(PUT.SerializeToString()), is_last=True))
+    stage.turn()
+    assert peer.status(1) == (Code.UNAVAILABLE, "there is no connection available")
+    assert not stage.proposals()
+
+
+def test_a_call_over_http_gets_503_and_loses_its_connection():
+    stage = EtcdStage()
+    step_aside(stage)
+    number = stage.post("/v3/kv/put", '{"key": "aw=="}')
+    stage.turn()
+    assert stage.heard[number].startswith(b"HTTP/1.1 503")
+    assert number in stage.closed
+    assert not stage.proposals()
+
+
+def test_a_handshake_is_delayed_unless_the_client_does_not_wait_for_it():
+    stage = EtcdStage()
+    step_aside(stage)
+    transport = stage.gateway.transport
+    balancer, probe = transport.connect(stage.now), transport.connect(stage.now)
+    request = headers(1, header_block("/etcdserverpb.Maintenance/Status"))
+    transport.receive(balancer, PREFACE + pack_settings({}), stage.now)
+    transport.receive(probe, PREFACE + pack_settings({}) + request, stage.now)
+    assert [each.number for each in transport.take_output()] == [probe]
+    transport.handle_timer(stage.now + 0.9)
+    assert [each.number for each in transport.take_output()] == [balancer]
+
+
+def test_a_native_session_is_sent_away_and_its_proposed_write_counts_as_read():
+    stage = Stage()
+    stage.hello()
+    stage.request_and_turn(PutRequest(b"proposed"))
+    step_aside(stage)
+    refused = stage.request_and_turn(PutRequest(b"refused"))
+    assert stage.error(refused).retry == RetryClass.SAFE
+    stage.turn(0.3)
+    [(_, goaway)] = stage.received()
+    assert goaway.first_unread_id == refused + 1
+    assert len(stage.proposals()) == 1
+
+
+def test_a_native_session_that_only_waits_for_a_proposed_write_gets_its_result():
+    stage = Stage()
+    stage.hello()
+    proposed = stage.request_and_turn(PutRequest(b"k"))
+    step_aside(stage)
+    stage.turn(1.0)
+    stage.settle()
+    assert isinstance(stage.answer(proposed), PutResponse)
+
+
+def test_reads_and_renewals_pass_the_writes_that_fill_a_gateway():
+    stage = EtcdStage(options_of(pending_requests_max=20))
+    peer = stage.peer()
+    for _ in range(50):
+        stage.begin(peer, "KV/Put", PUT)
+    stage.turn()
+    txn = pb.TxnRequest(success=[pb.RequestOp(request_range=GET)])
+    reads = [stage.begin(peer, "KV/Range", GET), stage.begin(peer, "KV/Txn", txn)]
+    stage.begin(peer, "Lease/LeaseKeepAlive", pb.LeaseKeepAliveRequest(ID=1), is_last=False)
+    stage.turn(2.0)
+    stage.confirm()
+    assert [peer.status(each)[0] for each in reads] == [Code.OK, Code.OK]
+    assert stage.questions()
+    assert stage.gateway.facts()["waiting"] == 30
+
+
+def test_stalled_writes_do_not_keep_the_window_of_their_connection_closed():
+    stage = EtcdStage(options_of(batch_bytes_max=4096, batches_inflight_max=1))
+    peer = stage.peer()
+    # 16 MiB may wait before the window stays closed.
+    for _ in range(325):
+        stage.begin(peer, "KV/Put", pb.PutRequest(key=b"k", value=bytes(60_000)))
+        stage.turn()
+    peer.frames.clear()
+    stage.turn(2.0)
+    assert [(each.kind, each.stream_id) for each in peer.frames] == [(WINDOW_UPDATE, 0)]
+
+
+def test_a_native_read_passes_the_writes_that_fill_a_gateway():
+    stage = Stage(options_of(pending_requests_max=20))
+    stage.hello()
+    writes = [stage.request(PutRequest(b"k")) for _ in range(21)]
+    read = stage.request(RangeRequest(b"k"))
+    stage.confirm()
+    assert stage.error(writes[-1]).number == RequestTooManyRequests.number
+    assert isinstance(stage.answer(read), RangeResponse)

@@ -1,0 +1,91 @@
+"""When a member steps aside, and when it returns."""
+
+from __future__ import annotations
+
+import pytest
+
+from zetcd.health.aside import CATCHING_UP, STALLED, AsideRule, Progress, serves
+from zetcd.messages.health import MemberReport
+
+_STEP = 0.05
+
+
+class Member:
+    """A member of a cluster that commits ten entries in each step."""
+
+    def __init__(self) -> None:
+        self.rule = AsideRule(1.0)
+        self.applied = self.cluster = 100
+        self.run(1, speed=10)
+
+    def run(self, seconds: float, *, speed: int, **observed) -> list[str]:
+        """Apply ``speed`` entries in each step; return the rule's reason after each."""
+        reasons = []
+        for _ in range(round(seconds / _STEP)):
+            self.cluster += 10
+            self.applied = min(self.cluster, self.applied + speed)
+            progress = Progress(self.applied, self.cluster, self.cluster)
+            self.rule.advance(progress._replace(**observed), _STEP)
+            reasons.append(self.rule.reason)
+        return reasons
+
+
+def test_a_store_that_stands_still_steps_aside_after_a_second_until_it_has_caught_up():
+    member = Member()
+    assert not any(member.run(0.9, speed=0))
+    assert member.run(0.3, speed=0)[-1] == STALLED
+    assert all(member.run(60, speed=0))
+    assert all(member.run(50, speed=20, is_computing=True))
+    assert not member.run(12, speed=20, is_computing=True)[-1]
+
+
+def test_a_member_that_takes_no_entries_learns_from_the_others_that_it_is_behind():
+    member = Member()
+    assert member.run(1.2, speed=0, committed=member.applied)[-1] == STALLED
+
+
+def test_a_store_that_crawls_steps_aside_only_if_it_waits_for_its_disk():
+    assert Member().run(3, speed=1, waits_for_disk=True)[-1] == STALLED
+    assert not any(Member().run(60, speed=1))
+
+
+def test_a_long_entry_is_no_reason_even_if_the_others_have_finished_it():
+    assert not any(Member().run(60, speed=0, is_computing=True))
+
+
+def test_nobody_steps_aside_while_nothing_is_committed():
+    member = Member()
+    at = member.applied
+    assert not any(member.run(60, speed=0, committed=at, elsewhere=at, waits_for_disk=True))
+
+
+@pytest.mark.parametrize("elsewhere", [None, 100])
+def test_it_keeps_its_clients_unless_another_member_does_better(elsewhere):
+    member = Member()
+    assert not any(member.run(10, speed=0, elsewhere=elsewhere))
+    assert all(member.run(1, speed=0))
+    assert not any(member.run(1, speed=0, elsewhere=None))
+
+
+def test_a_long_replay_counts_although_apply_computes():
+    member = Member()
+    member.rule.apply_restarted()
+    member.applied = 0
+    assert member.run(1.6, speed=1, is_computing=True)[-1] == CATCHING_UP
+    assert not member.run(0.2, speed=10_000)[-1]
+
+
+def test_a_disk_that_stalls_again_and_again_does_not_move_clients_each_time():
+    member = Member()
+    returns = 0
+    for _ in range(20):
+        member.run(2, speed=0)
+        returns += not member.run(3, speed=10_000)[-1]
+    assert returns == 2
+    assert not member.run(16, speed=10)[-1]
+
+
+def test_a_member_that_lags_or_replays_is_no_alternative():
+    assert serves(MemberReport(1, "a", "0.4.0", applied=5))
+    assert not serves(MemberReport(1, "a", "0.4.0", applied=5, serves_from=6))
+    assert not serves(MemberReport(1, "a", "0.5.0", applied=5, is_lagging=True))

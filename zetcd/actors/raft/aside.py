@@ -1,0 +1,81 @@
+"""Observes this member for the rule of `zetcd.health.aside`, and tells the gateways what follows.
+
+Must never wait: it runs with the ticks, on the path of heartbeats.
+"""
+
+from __future__ import annotations
+
+from typing import Final
+
+import structlog
+
+from zetcd.actors.actor import APPLY, gateway_addresses
+from zetcd.actors.raft.health import HealthExchange
+from zetcd.actors.raft.liveness import LivenessCheck
+from zetcd.config import Config
+from zetcd.health.aside import STALLED, AsideRule, Progress
+from zetcd.messages.aside import StepAside
+from zetcd.raft.raw_node import RawNode
+from zetcd.runtime.mailbox import Address, Mailbox
+
+_INTERVAL_SECONDS: Final = 0.05
+#: A longer time between two observations is a pause of this process, and counts only this much.
+_STEP_SECONDS_MAX: Final = 0.2
+#: The patience is an election timeout, but at least this long.
+_PATIENCE_SECONDS_MIN: Final = 1.0
+
+
+class AsideCheck:
+    """Connects an `AsideRule` to the core, the other members' reports and the gateways."""
+
+    def __init__(
+        self, mailbox: Mailbox, config: Config, health: HealthExchange, liveness: LivenessCheck
+    ) -> None:
+        """Start with a member that keeps its clients."""
+        self._mailbox = mailbox
+        self._gateways = gateway_addresses(config)
+        self._health = health
+        self._liveness = liveness
+        self._rule = AsideRule(max(_PATIENCE_SECONDS_MIN, config.election_timeout / 1000))
+        self._observed_at = 0.0
+
+    def neighbour_started(self, neighbour: Address) -> None:
+        """Resync with a new incarnation."""
+        if neighbour == APPLY:
+            self._rule.apply_restarted()
+        elif self._rule.reason and neighbour in self._gateways:
+            self._mailbox.send(neighbour, StepAside(self._rule.reason))
+
+    def check(self, core: RawNode, now: float, *, has_store: bool) -> None:
+        """Observe the member if that is due; ``has_store``: the living apply has opened its store."""
+        rule, seconds = self._rule, now - self._observed_at
+        if seconds < _INTERVAL_SECONDS:
+            return
+        self._observed_at, before = now, rule.reason
+        rule.advance(self._observe(core, now, has_store=has_store), min(seconds, _STEP_SECONDS_MAX))
+        self._health.set_lagging(is_lagging=bool(rule.lag))
+        # Every renewal of the cluster waits for the leader's apply.
+        self._liveness.stall = STALLED if rule.reason == STALLED else ""
+        if rule.reason != before:
+            self._announce(rule.reason)
+
+    def _observe(self, core: RawNode, now: float, *, has_store: bool) -> Progress:
+        status = core.status()
+        apply = self._liveness.apply_activity() if self._rule.behind_seconds else None
+        return Progress(
+            status.applied if has_store else 0,
+            status.committed,
+            self._health.applied_elsewhere(core, now),
+            is_computing=apply is not None and apply.is_runnable,
+            waits_for_disk=status.is_storage_stalled
+            or (apply is not None and apply.waits_for_disk),
+            is_contradicted=core.history.divergence is not None,
+        )
+
+    def _announce(self, reason: str) -> None:
+        for gateway in self._gateways:
+            self._mailbox.send(gateway, StepAside(reason))
+        if reason:
+            structlog.get_logger().warning("sending clients to other members", reason=reason)
+        else:
+            structlog.get_logger().info("taking clients again")

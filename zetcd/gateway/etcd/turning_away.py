@@ -1,0 +1,54 @@
+"""Refuses a call in the way that makes its client repeat it at another member (decision 0166).
+
+Invariant: only a call of which nothing was done is turned away, because its client repeats even a write.
+"""
+
+from __future__ import annotations
+
+from typing import Final
+
+from zetcd.errors import Code, Unhealthy
+from zetcd.gateway.transport.grpc import GrpcStatus, Head, Transport
+from zetcd.gateway.transport.http import HTTP_TOKENS, HttpTransport
+
+#: How long a new gRPC connection waits for its handshake. That is longer than clientv3's pause before it opens a
+#: stream of keep-alives again (0.5 s), and shorter than the default timeout of a Kubernetes probe (1 s).
+HANDSHAKE_DELAY_SECONDS: Final = 0.75
+#: zetcd's client has one connection, and keeps it while a write has no answer. It is closed after this time.
+_OWN_CLIENT_GRACE_SECONDS: Final = 0.5
+#: clientv3 repeats a write after exactly this status, up to 100 times; gRPC repeats an unread call only once.
+_NOT_SENT: Final = GrpcStatus(Code.UNAVAILABLE, "there is no connection available")
+
+
+class TurningAway:
+    """Sends the clients of both transports to other members."""
+
+    def __init__(self, grpc: Transport, http: HttpTransport) -> None:
+        """Answer through these transports."""
+        self._grpc = grpc
+        self._http = http
+
+    def leave(self, token: int, head: Head, now: float) -> None:
+        """Tell the client of a call to begin no further one on its connection."""
+        if token >= HTTP_TOKENS:
+            self._http.send_away(token)
+        else:
+            grace_seconds = _OWN_CLIENT_GRACE_SECONDS if _is_own_client(head) else float("inf")
+            self._grpc.send_away(token, now, grace_seconds)
+
+    def refuse(self, token: int, head: Head, reason: str, now: float) -> None:
+        """End a call of which nothing was done, after `leave`: its repetition must not come back here."""
+        self.leave(token, head, now)
+        unhealthy = GrpcStatus(Unhealthy.code, Unhealthy.text, hint=reason)
+        if token >= HTTP_TOKENS:
+            self._http.finish(token, unhealthy)
+        elif _is_own_client(head):
+            self._grpc.finish(token, unhealthy)
+        elif head.get("client-api-version") is not None:
+            self._grpc.finish(token, _NOT_SENT)
+        else:
+            self._grpc.refuse_unread(token)
+
+
+def _is_own_client(head: Head) -> bool:
+    return (head.get("user-agent") or "").startswith("zetcd")
