@@ -116,6 +116,14 @@ def test_it_passes_lint_and_zetcd_accepts_what_it_writes(values):
     assert mounted == {"data", *(each["name"] for each in pod_of(objects)["spec"]["volumes"])}
 
 
+def test_a_member_has_a_memory_volume_unless_the_values_mount_their_own():
+    memory = {"name": "zetcd-memory", "emptyDir": {"medium": "Memory"}}
+    assert memory in pod_of(render())["spec"]["volumes"]
+    mount = {"name": "own", "mountPath": "/dev/shm"}
+    objects = render(pod={"volumes": [memory | {"name": "own"}], "volumeMounts": [mount]})
+    assert "zetcd-memory" not in str(pod_of(objects))
+
+
 @pytest.mark.parametrize(
     ("tag", "knows_it"),
     [("", True), ("v0.10.1-rc1", True), ("0.3.0", False), ("latest", False), ("20261227", False)],

@@ -37,7 +37,15 @@ from zetcd.offline.check.member_lock import MemberPaths
 from zetcd.offline.check.store import open_store
 from zetcd.offline.new_history import forced_history
 from zetcd.offline.owner import as_owner_of
-from zetcd.offline.rebuild import Place, base_of, no_log, place_of, whole_log, why_untrusted
+from zetcd.offline.rebuild import (
+    Place,
+    base_of,
+    no_log,
+    place_of,
+    rebuilt_members,
+    whole_log,
+    why_untrusted,
+)
 from zetcd.raft import quorum
 from zetcd.raft.lone_member import alone, conf_after, others
 from zetcd.runtime.files.checkpoints import CheckpointFiles
@@ -108,7 +116,7 @@ def make_lone(paths: MemberPaths, bump: int = BUMP_REVISION) -> LoneMember:
             raise DataDirMismatch(
                 "the others had removed this member; those that stayed have newer data: take one of them"
             )
-        _refuse_majority(end.conf, member_id, members)
+        _refuse_majority(end.conf, member_id, members or rebuilt_members(paths, log))
         with as_owner_of(_segment(paths)):
             _write(paths.wal_dir, log, end, bump)
         gone = others(end.conf, member_id)

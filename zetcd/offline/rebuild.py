@@ -18,13 +18,17 @@ from __future__ import annotations
 
 import shutil
 import tempfile
-from collections.abc import Callable, Iterator
+from collections.abc import Callable, Iterator, Mapping
 from contextlib import closing, contextmanager
 from enum import Enum
 from pathlib import Path
 from typing import Final
 
-from zetcd.errors import DataDirMismatch, NothingToRestore, WalCorruption
+import lmdb
+
+from zetcd.apply.tables import load_members
+from zetcd.errors import DataDirMismatch, NothingToRestore, WalCorruption, ZetcdError
+from zetcd.messages.cluster import Member
 from zetcd.mvcc.state import StoreState, load_state
 from zetcd.offline.check.checkpoints import Checkpoints
 from zetcd.offline.check.log_check import LogContent, no_progress, read_log
@@ -38,7 +42,7 @@ from zetcd.runtime.files.damaged_files import DAMAGED_NAME
 from zetcd.runtime.files.durable import OSFileSystem
 from zetcd.runtime.lmdb import trust as lmdb_trust
 from zetcd.runtime.lmdb.backend import LmdbBackend
-from zetcd.scalars import Index
+from zetcd.scalars import Index, NodeID
 from zetcd.wal.log_index import LogIndex
 
 _OTHER_WAYS: Final = (
@@ -182,6 +186,18 @@ def everything_of(
             )
             say(f"this member may lack the last writes: {reason}")
         yield store
+
+
+def rebuilt_members(paths: MemberPaths, log: LogContent) -> Mapping[NodeID, Member]:
+    """Return the members that checkpoint and log name; none if the keys or the room for a rebuild are missing."""
+    try:
+        with (
+            _opened(paths, log, paths.data_dir, is_believed=False) as store,
+            store.read() as transaction,
+        ):
+            return load_members(transaction)
+    except (ZetcdError, OSError, lmdb.Error):
+        return {}
 
 
 def _refuse_empty(store: LmdbBackend, reason: str) -> None:

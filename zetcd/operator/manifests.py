@@ -45,6 +45,7 @@ _COPIED: Final = (
     "imagePullSecrets",
 )
 _IDENTITY_PATH: Final = "/etc/zetcd/identity/identity"
+_MEMORY_PATH: Final = "/dev/shm"  # noqa: S108 - the pod's own
 _CLIENT_PATH: Final = "/etc/zetcd/client"
 #: A copy of a pod has the ids, keys and peers of the original, and starts without the operator.
 _IN_OWN_NAMESPACE: Final = """\
@@ -179,6 +180,10 @@ def member_pod(owner: Owner, order: CreatePod) -> Json:
     if template.backup is None:
         command = ["sh", "-c", _FORGET_ARCHIVE, "sh", *command]
     member = pod.container(MAIN_CONTAINER, command) | _ports_and_probes()
+    if all(each.get("mountPath") != _MEMORY_PATH for each in template.pod.volume_mounts):
+        # It has no size: the member keeps its store within a share of its memory limit.
+        memory = pod.volume("zetcd-memory", {"emptyDir": {"medium": "Memory"}})
+        member["volumeMounts"].append(memory | {"mountPath": _MEMORY_PATH})
     if names.has_tls:
         member["volumeMounts"].append(pod.volume(paths.TLS_PATH, _certificates(names)))
     if template.native is not None:

@@ -101,6 +101,11 @@ args:
 {{- include "zetcd.literally" (list (toJson $plan)) }}
 {{- end }}
 
+{{/* Not empty if the user mounts a volume where the member keeps its store. */}}
+{{- define "zetcd.hasOwnMemory" -}}
+{{- range .Values.pod.volumeMounts }}{{ if eq (toString .mountPath) "/dev/shm" }}true{{ end }}{{ end }}
+{{- end }}
+
 {{- define "zetcd.memberContainer" -}}
 name: zetcd
 {{- /* With an archive or a restore, an empty cluster is not what is wanted. */}}
@@ -115,6 +120,9 @@ args:
 - supervise
 - /etc/zetcd/config/$(POD_NAME).toml
 {{ include "zetcd.container" . }}
+{{- if not (include "zetcd.hasOwnMemory" .) }}
+- {name: zetcd-memory, mountPath: /dev/shm}
+{{- end }}
 {{- if .Values.native.keysSecret }}
 - {name: native, mountPath: /etc/zetcd/native, readOnly: true}
 {{- end }}

@@ -81,6 +81,10 @@ spec:
       - {name: {{ $volume }}, secret: {secretName: {{ quote $secret }}, defaultMode: 288}} # r--r-----
       {{- end }}
       {{- end }}
+      {{- if not (include "zetcd.hasOwnMemory" .) }}
+      {{- /* It has no size: the member keeps its store within a share of its memory limit. */}}
+      - {name: zetcd-memory, emptyDir: {medium: Memory}}
+      {{- end }}
       {{- range $v.pod.volumes }}
       - {{ toJson . }}
       {{- end }}

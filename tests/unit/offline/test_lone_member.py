@@ -184,6 +184,7 @@ def test_members_that_could_serve_are_not_removed(tmp_path: Path) -> None:
         url = f"http://127.0.0.1:{server.getsockname()[1]}"
         log = log_of(*MEMBERS[:2], Member(0xC3, "c", (url,)))
         files = files_of(tmp_path, log)
+        assert "other members still run" in refusal(files, ForceRefused), "also without a store"
         files.write_store(log)
         said = refusal(files, ForceRefused)
         assert f"other members still run: c ({url})" in said

@@ -138,6 +138,16 @@ def test_the_native_protocol_has_its_keys_in_the_member_s_container_only():
     assert mount not in sidecar["volumeMounts"]
 
 
+def test_a_member_has_a_memory_volume_unless_the_spec_mounts_its_own():
+    own = {"name": "own", "mountPath": "/dev/shm"}
+    for mounts, name in (((), "zetcd-memory"), ((own,), "own")):
+        template = replace(TEMPLATE, pod=replace(TEMPLATE.pod, volume_mounts=mounts))
+        pod = manifests.member_pod(OWNER, CreatePod(CLAIM, template, ()))["spec"]
+        found = pod["containers"][0]["volumeMounts"]
+        assert [each["name"] for each in found if each["mountPath"] == own["mountPath"]] == [name]
+        assert ({"name": name, "emptyDir": {"medium": "Memory"}} in pod["volumes"]) != bool(mounts)
+
+
 def as_the_kubelet_runs_it(container):
     assert not any("$(" in each.replace("$$", "") for each in container["command"])
     return [each.replace("$$", "$") for each in container["command"]]

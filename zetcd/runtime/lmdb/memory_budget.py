@@ -27,7 +27,10 @@ class Budget(NamedTuple):
 
 def reserve_bytes(config: Config) -> int:
     """Return the memory that is set aside for raft's backlog and for responses."""
-    backlog = config.raft.unstable_bytes_max + config.raft.log_tail_bytes_max
+    raft = config.raft
+    backlog = 2 * raft.unstable_bytes_max + max(
+        raft.log_tail_bytes_max, 2 * raft.inflight_bytes_max
+    )
     return backlog + config.gateway.read_memory_bytes_max
 
 

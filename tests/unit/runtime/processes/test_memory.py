@@ -1,0 +1,41 @@
+"""The free memory under the limits of cgroup v1 and v2."""
+
+from __future__ import annotations
+
+from pathlib import Path
+
+import pytest
+
+from zetcd.runtime.processes.memory import Memory
+
+V2 = {
+    "a/b/memory.max": "max",
+    "a/memory.max": "1000",
+    "a/memory.stat": "anon 100\nfile 700\nshmem 50",
+}
+V1 = {
+    "memory/memory.limit_in_bytes": "1000",
+    "memory/memory.stat": "rss 1\ntotal_cache 700\ntotal_rss 100\ntotal_shmem 50",
+}
+
+
+@pytest.mark.parametrize(
+    ("own", "files", "free"),
+    [
+        ("0::/a/b", V2, 880),
+        ("0::/a/b", V2 | {"a/b/memory.high": "500", "a/b/memory.stat": "anon 100\nshmem 0"}, 400),
+        ("4:memory:/docker/hidden\n0::/", V1, 880),
+        ("4:memory:/", V1 | {"memory/memory.limit_in_bytes": "9223372036854771712"}, None),
+        ("0::/", {}, None),
+    ],
+)
+def test_the_tightest_limit_counts_and_the_page_cache_is_free(
+    tmp_path: Path, own, files, free
+) -> None:
+    machine = {"self/cgroup": own, "meminfo": "MemTotal:  8 kB\nMemAvailable:   2 kB"}
+    for name, text in (files | machine).items():
+        (tmp_path / name).parent.mkdir(parents=True, exist_ok=True)
+        (tmp_path / name).write_text(f"{text}\n")
+    memory = Memory(tmp_path, tmp_path)
+    assert memory.free_bytes(own_bytes=30) == (free or 2048 + 30)
+    assert memory.is_limited() is (free is not None)
