@@ -33,6 +33,7 @@ from zetcd.actors.raft.reads import Reads
 from zetcd.actors.raft.setting import error_number, raft_options
 from zetcd.actors.raft.ticker import Ticker
 from zetcd.actors.raft.versions import PeerVersions
+from zetcd.actors.raft.wal_feed import WalFeed
 from zetcd.actors.run import ActorSetting
 from zetcd.config import Config
 from zetcd.errors import (
@@ -73,7 +74,14 @@ from zetcd.messages.node import (
     TransferLeader,
     WatchInterest,
 )
-from zetcd.messages.raft import Append, ForwardProposal, Heartbeat, InstallSnapshot, PeerMessage
+from zetcd.messages.raft import (
+    Append,
+    ForwardProposal,
+    Heartbeat,
+    InstallSnapshot,
+    PeerMessage,
+    StorageAppendResp,
+)
 from zetcd.messages.snapshot import (
     CheckpointMarked,
     SnapshotFetch,
@@ -206,6 +214,7 @@ class RaftActor(Actor):
         self._changes = MemberChanges(config, self._peers, links, self._route)
         self._reads = Reads(setting, links, self._route, self._metrics)
         self._feed = ApplyFeed(self.mailbox, self._ticker.seconds)
+        self._writes = WalFeed(self.mailbox, config.raft.unstable_bytes_max // 2)
         self._stop_at = self._no_successor_at = 0.0
         self._release = RaftLogRelease(lambda release: self.mailbox.send(WAL, release))
         #: Where peers fetch this member's checkpoints; empty = its snapshot actor is not there.
@@ -385,8 +394,7 @@ class RaftActor(Actor):
         for message in ready.messages:
             self._send_to_peer(message)
         if ready.append is not None:
-            sent = self.mailbox.send(WAL, ready.append)
-            assert sent, "wal does not take what must become durable"
+            self._writes.add(ready.append)
         if ready.snapshot is not None and self._is_apply_synced:
             self._feed.forget()
             self.mailbox.send(APPLY, SnapshotLoad(ready.snapshot))
@@ -517,6 +525,8 @@ class RaftActor(Actor):
         self._liveness.wal.heard()
         assert self._core is not None
         for response in appended.responses:
+            if type(response) is StorageAppendResp:
+                self._writes.confirmed()
             if response.to == self._node_id:
                 self._core.step(response)
             else:

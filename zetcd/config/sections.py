@@ -24,16 +24,16 @@ class RaftConfig:
     ticks_per_heartbeat: int = setting(5, "resolution of raft's clock", low=1, high=100)
     #: Bytes of entries in one append to a peer (etcd: 1 MiB).
     append_bytes_max: int = setting(1 * MIB, "bytes", low=4 * KIB, high=16 * MIB)
-    #: Appends that one peer may leave unanswered (etcd: 512). A peer answers after its disk has synced, so
-    #: this must cover some seconds of a slow disk.
+    #: Appends that may be on their way to one peer (etcd: 512). Those that wait for its disk count only as bytes.
     inflight_messages_max: int = setting(8192, "messages", low=1, high=65_536)
-    #: Bytes of entries that one peer may leave unanswered; bounds what a slow follower costs.
+    #: Bytes of entries on their way to one peer. A follower whose disk stalls keeps serving until twice as many
+    #: bytes wait for that disk.
     inflight_bytes_max: int = setting(64 * MIB, "bytes", low=64 * KIB, high=1 * GIB)
     #: Bytes of uncommitted entries. Above this limit writes wait.
     uncommitted_bytes_max: int = setting(64 * MIB, "bytes", low=1 * MIB, high=4 * GIB)
     #: Bytes of entries that wait for the leader's own disk. Above this limit it hands leadership over.
     unstable_bytes_max: int = setting(64 * MIB, "bytes", low=1 * MIB, high=4 * GIB)
-    #: The same as a number of writes: as many as the queue to wal always holds.
+    #: The same as a number of writes. From 1,024 waiting writes on, raft collects entries into writes of 1 MiB.
     unstable_writes_max: int = setting(8192, "writes", low=16, high=16_384)
     #: How long a write may wait for the leader's own disk. Until then the leader commits through its
     #: followers, and the slow disk costs nothing. After that it hands leadership over.
@@ -295,8 +295,8 @@ class SupervisorConfig:
     silent_seconds_max: float = setting(5.0, "s; a stuck actor is replaced", low=1, high=3600)
     #: Processor time that an actor may use without a report. Long tasks report between their slices.
     busy_seconds_max: float = setting(120.0, "s; an endless loop is replaced", low=1, high=86_400)
-    #: As ``silent-seconds-max``, for wal, which cannot report while a slow disk syncs, and for any actor that the
-    #: kernel shows as waiting for a disk. A process that was stopped by SIGSTOP does not get this extra time.
+    #: As ``silent-seconds-max``, for wal. It does not limit a wait for a disk: an actor that the kernel shows in such
+    #: a wait is never killed. A process that was stopped by SIGSTOP does not get this extra time.
     wal_silent_seconds_max: float = setting(
         30.0, "s; a slow disk is not a dead process", low=1, high=3600
     )

@@ -16,6 +16,7 @@ from zetcd.raft import (
     recovery,
     refill,
 )
+from zetcd.raft.inflights import UNSYNCED_WINDOWS
 
 if TYPE_CHECKING:
     from zetcd.messages.raft import Append, Heartbeat, InstallSnapshot, KnownLogs, SnapshotMetadata
@@ -47,7 +48,9 @@ def handle_append(r: Raft, m: Append) -> None:
         return
     _acknowledge_leader(r, m)
     log = r.log
-    if log.unstable_bytes > r.options.unstable_bytes_max + r.options.inflight_bytes_max:
+    options = r.options
+    backlog_max = options.unstable_bytes_max + UNSYNCED_WINDOWS * options.inflight_bytes_max
+    if log.unstable_bytes > backlog_max:
         # Each new leader starts with an empty window, so the backlog needs a limit here too. A refusal would
         # make the leader send everything again at once.
         return

@@ -190,7 +190,7 @@ def test_answers_do_not_pile_up_behind_a_stalled_disk() -> None:
 
 
 def test_a_follower_with_a_stalled_disk_keeps_up_until_its_limit_in_bytes() -> None:
-    limits = {"append_bytes_max": 1000, "inflight_bytes_max": 10_000, "unstable_bytes_max": 10_000}
+    limits = {"append_bytes_max": 1000, "inflight_bytes_max": 5_000, "unstable_bytes_max": 10_000}
     leader = leader_of(inflight_messages_max=8, **limits)
     follower = node_of(node_id=2, paced_messages_min=4, **limits)
 

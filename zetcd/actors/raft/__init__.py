@@ -7,6 +7,7 @@ How it works
     deferred        proposals of followers that the leader cannot append now
     reads           reads and lease questions, which wait until a quorum has confirmed the leader
     apply_feed      when committed entries go to apply
+    wal_feed        keeps writes back while the disk is far behind
     answer_route    the way of an answer back to the gateway that asked, at any member
     member_changes  brings a change of the members to the leader, which checks and proposes it
     peers           who the other members are, and where

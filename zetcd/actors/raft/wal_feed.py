@@ -1,0 +1,48 @@
+"""Passes raft's writes to wal in order, and keeps them here while the disk is far behind.
+
+A write that waits here shares its entries with the core's log. In the pipe it would be a second copy of the backlog.
+The core bounds the number and the bytes of the writes (`zetcd.raft.persistence`).
+"""
+
+from __future__ import annotations
+
+from collections import deque
+
+from zetcd.actors.actor import WAL
+from zetcd.messages.codec import encode
+from zetcd.messages.raft import StorageAppendResp
+from zetcd.messages.storage import StorageAppend
+from zetcd.runtime.mailbox import Mailbox
+
+
+class WalFeed:
+    """The writes on their way to wal."""
+
+    def __init__(self, mailbox: Mailbox, bytes_max: int) -> None:
+        """Send no further write while wal has ``bytes_max`` unconfirmed bytes."""
+        self._mailbox = mailbox
+        self._bytes_max = bytes_max
+        self._waiting: deque[StorageAppend] = deque()
+        #: The size of each write that wal has yet to confirm, and their sum.
+        self._sizes: deque[int] = deque()
+        self._bytes_total = 0
+
+    def add(self, append: StorageAppend) -> None:
+        """Send a write now, or after earlier ones are confirmed."""
+        self._waiting.append(append)
+        self._send_waiting()
+
+    def confirmed(self) -> None:
+        """Note one `StorageAppendResp`."""
+        self._bytes_total -= self._sizes.popleft()
+        self._send_waiting()
+
+    def _send_waiting(self) -> None:
+        while self._waiting and self._bytes_total < self._bytes_max:
+            append = self._waiting.popleft()
+            body = encode(append)
+            is_sent = self._mailbox.send_encoded(WAL, body)
+            assert is_sent, "wal does not take what must become durable"
+            if type(append.responses[0]) is StorageAppendResp:
+                self._sizes.append(len(body))
+                self._bytes_total += len(body)
