@@ -117,6 +117,9 @@ class OpenedStore(NamedTuple):
 class SnapshotActor(Actor):
     """Drives one `Checkpointer`, one `SnapshotTransfer` and one `DivergenceCheck`."""
 
+    #: `LogSize.pause_seconds`, as wal reported it last.
+    _pause_seconds = 0.0
+
     def __init__(  # noqa: PLR0913 - one each for what it uses
         self,
         setting: ActorSetting,
@@ -232,6 +235,7 @@ class SnapshotActor(Actor):
         elif isinstance(message, AlarmRequest):
             self._space.disarm(message)
         elif isinstance(message, LogSize):
+            self._pause_seconds = message.pause_seconds
             self._checkpointer.log_size(message)
             self._scrubber.log_size(message, now)
         elif isinstance(message, CheckpointWanted):
@@ -268,7 +272,7 @@ class SnapshotActor(Actor):
         self._hold_history()
         self._transfer.advance(now)
         self._replaced.advance(now)
-        self._removals.advance(now)
+        self._removals.advance(now, self._pause_seconds)
         self._sweep.advance(now)
         self._scrubber.set_store(backend, now)
         self._scrubber.advance(now)

@@ -20,6 +20,7 @@ from typing import Final
 import structlog
 
 from zetcd.actors.actor import RAFT, SNAPSHOT, SUPERVISOR, Actor
+from zetcd.actors.disk_pressure import DiskPressure
 from zetcd.actors.downgrade import LogFormat
 from zetcd.actors.log_release import DEFAULT_RELEASE, LogReleaser, ReleaseOptions
 from zetcd.actors.run import ActorSetting
@@ -91,6 +92,8 @@ _HELD_SECONDS: Final = 0.04
 _MESSAGES_PER_TURN_MAX: Final = 32_768
 #: Seconds between two reports of the log's size to snapshot.
 _LOG_SIZE_SECONDS: Final = 1.0
+#: A segment ends somewhere within this last share of its bytes.
+_STAGGER_SHARE: Final = 16
 #: Samples kept for the fdatasync statistics shown in status.
 _SAMPLES_MAX: Final = 1_024
 #: An fdatasync that takes longer is worth a warning (etcd).
@@ -120,6 +123,7 @@ def build(setting: ActorSetting) -> tuple[Actor, Sequence[Pollable]]:
             tail_bytes=min(config.raft.log_tail_bytes_max, TAIL_BYTES),
             unsafe_no_fsync=config.unsafe_no_fsync,
             zeroed_bytes=0 if config.unsafe_no_fsync else ZEROED_BYTES,
+            stagger_bytes=config.wal.segment_bytes // _STAGGER_SHARE,
             # Nothing ever changes that file, and a copy cannot keep this time.
             place=lambda: Path(config.wal_dir, LOCK_NAME).stat().st_ctime_ns,
         ),
@@ -224,6 +228,7 @@ class WalActor(Actor):
         self._slow_from = clock.now() + config.test_fdatasync_delay_after
         #: Received and not yet handled, in order.
         self._pending: deque[StorageAppend | LogRead] = deque()
+        self._pressure = DiskPressure()
         self._fsync_us_last = 0
         self._fsync_us: deque[int] = deque(maxlen=_SAMPLES_MAX)
         self._batch_entries: deque[int] = deque(maxlen=_SAMPLES_MAX)
@@ -282,7 +287,7 @@ class WalActor(Actor):
             self.mailbox.send(RAFT, self._marked())
             self._next_removal = now
         if now >= self._next_removal:
-            self._removals.advance(now)
+            self._removals.advance(now, self._pressure.pause_seconds)
             self._next_removal = self._removals.wake_at()
         if now >= self._next_log_size:
             self._tell_log_size(now)
@@ -333,6 +338,7 @@ class WalActor(Actor):
                     took=duration_text(fsync_us / 1_000_000),
                     expected_duration=duration_text(_SLOW_SYNC_SECONDS),
                 )
+            self._pressure.synced(fsync_us / 1_000_000)
             self._fsync_us.append(fsync_us)
             self._fsync_seconds.observe(fsync_us / 1_000_000)
             self._batch_entries.append(entries_count)
@@ -385,12 +391,14 @@ class WalActor(Actor):
         storage.check_files()
         if progress := self._format.step():
             self.mailbox.send(RAFT, progress)
+        self._pressure.end_period()
         size = LogSize(
             storage.last_index,
             storage.snapshot.index,
             storage.bytes_since_mark,
             self._format.checkpoint_floor,
             storage.segment_ends(),
+            self._pressure.pause_seconds,
         )
         self.mailbox.send(SNAPSHOT, size)
 

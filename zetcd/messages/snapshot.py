@@ -27,6 +27,8 @@ class LogSize(Message, frozen=True, tag=220):
     checkpoint_floor: Index = 0
     #: The name of each segment, and the offset up to which it has been written.
     segments: tuple[tuple[str, int], ...] = ()
+    #: How long background work leaves the disk to the log after each of its steps.
+    pause_seconds: float = 0.0
 
 
 class CheckpointMark(Message, frozen=True, tag=221):

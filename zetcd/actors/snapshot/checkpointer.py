@@ -94,6 +94,8 @@ class Checkpointer:
         self._applied_index: Index = 0
         self._draft: CheckpointDraft | None = None
         self._draft_began = 0.0
+        #: `LogSize.bytes_since_mark` when the draft began.
+        self._log_bytes_before = 0
         self._verification: Verification | None = None
         #: Durable and not yet marked.
         self._unmarked: CheckpointInfo | None = None
@@ -219,6 +221,7 @@ class Checkpointer:
             for each in (wanted_checkpoint(self._wal_dir), self._floor, self.wanted_by_peer)
         )
         if is_wanted or is_due(growth, self._options):
+            self._log_bytes_before = size.bytes_since_mark
             self._begin(store, now)
             with store.read() as transaction:
                 has_changed = load_cluster_version(transaction)[0] != version
@@ -257,6 +260,12 @@ class Checkpointer:
 
     def _step_draft(self, draft: CheckpointDraft, now: float) -> None:
         try:
+            pause = self._pause_for_log(draft)
+            if pause and draft.has_slice_to_flush:
+                # The copy waits too: the kernel writes all pages at once that have been dirty for half a minute.
+                draft.flush_slice()
+                self._next_step = now + pause
+                return
             info = draft.step()
         except Compacted:
             self._drop_draft()
@@ -268,6 +277,21 @@ class Checkpointer:
                 self._next_step = now + self._pause_after(draft, self._clock.now() - now)
             else:
                 self._made(info)
+
+    def _pause_for_log(self, draft: CheckpointDraft) -> float:
+        """Return how long to leave a slow disk to the log after a slice (`zetcd.actors.disk_pressure`).
+
+        Returns 0 if the disk is fast, or if a compaction or another member waits for this checkpoint.
+        """
+        size, history = self._log_size, draft.history
+        is_awaited = self.wanted_by_peer > self._marked_index or (
+            history is not None and history.delays_compaction
+        )
+        if size is None or size.pause_seconds <= self._pause_seconds or is_awaited:
+            return 0.0
+        # The checkpoint writes at least as fast as the log does, so the log grows by no more than its size.
+        is_outgrown = size.bytes_since_mark - self._log_bytes_before > draft.flushed_bytes
+        return self._pause_seconds if is_outgrown else size.pause_seconds
 
     def _pause_after(self, draft: CheckpointDraft, took: float) -> float:
         """Return the seconds from the beginning of a step to that of the next."""

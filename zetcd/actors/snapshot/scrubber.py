@@ -128,6 +128,8 @@ class Scrubber:
         rounds.worked += worked
         # A slow disk is left to others for half of the time.
         self._rest_until = ended + max(REST_FACTOR * worked, ended - began - worked)
+        if part is not Part.STORE and self._log_size is not None:
+            rounds.due_at += self._log_size.pause_seconds
         if is_over:
             interval = self._interval * max(1.0, rounds.worked / _CHEAP_SECONDS)
             rounds.restart(rounds.began + min(interval, _INTERVAL_SECONDS_MAX))

@@ -75,7 +75,7 @@ class CheckpointDraft:
         self._path = files.path(_DRAFT_NAME)
         self._file = files.filesystem.open(self._path, is_new=True)
         self._digest = hashlib.sha256()
-        self._tables_bytes = self._flushed_bytes = 0
+        self._tables_bytes = self.flushed_bytes = 0
         self._description: Description | None = None
         self._pages: TablesCopy | None = None
         self._content: ContentCopy | None = None
@@ -113,15 +113,24 @@ class CheckpointDraft:
             if content := self._content.step(self._files.slice_bytes):
                 self._describe(self._content.tables, content)
                 self._content = None
-        elif self._flushed_bytes < self._tables_bytes:
-            # Slice by slice: the log beside it must never have to wait for it all.
-            size = min(self._files.slice_bytes, self._tables_bytes - self._flushed_bytes)
-            self._file.drop_cache(self._flushed_bytes, size)
-            self._flushed_bytes += size
+        elif self.flushed_bytes < self._tables_bytes:
+            self.flush_slice()
         else:
             assert self._description is not None, "the copy is whole"
             return self._finish(self._description)
         return None
+
+    @property
+    def has_slice_to_flush(self) -> bool:
+        """Whether a whole slice waits for the disk, and no transaction would stay open while it is flushed."""
+        waiting_bytes = self._tables_bytes - self.flushed_bytes
+        return self._pages is None and waiting_bytes >= self._files.slice_bytes
+
+    def flush_slice(self) -> None:
+        """Hand one slice to the disk, so that the log never has to wait for the whole file."""
+        size = min(self._files.slice_bytes, self._tables_bytes - self.flushed_bytes)
+        self._file.drop_cache(self.flushed_bytes, size)
+        self.flushed_bytes += size
 
     def _step_pages(self, pages: TablesCopy) -> None:
         self._write(pages.pread(self._files.slice_bytes, self._tables_bytes))

@@ -53,11 +53,11 @@ class GradualFileSystem(OSFileSystem):
                 self._descriptors.append(descriptor)
                 at_once.pop_all()
 
-    def advance(self, now: float) -> None:
-        """Shrink the oldest file by one step, if that is due."""
+    def advance(self, now: float, pause_seconds: float = 0.0) -> None:
+        """Shrink the oldest file by one step if that is due, and then pause for at least ``pause_seconds``."""
         if now < self.wake_at():
             return
-        self._next_step = now + _PAUSE_SECONDS
+        self._next_step = now + max(_PAUSE_SECONDS, pause_seconds)
         descriptor = self._descriptors[0]
         with contextlib.suppress(OSError):
             # A reader may have found the name just before it went, and have finished its open(2) since.

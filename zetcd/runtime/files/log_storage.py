@@ -87,6 +87,9 @@ class LogOptions:
     unsafe_no_fsync: bool = False
     #: Bytes that are written ahead of small batches, as zeros; 0 = none are.
     zeroed_bytes: int = 0
+    #: A segment ends up to this many bytes early, at random. Beginning the next one takes four syncs, and a quorum
+    #: hides them unless all members do so at the same entry.
+    stagger_bytes: int = 0
     #: Source of the segments' salts and of the id of a new log, 64 random bits each.
     salt: Callable[[], int] = lambda: secrets.randbits(64)
     #: Returns a number that no copy of the locked directory has. The member itself gives it, and then notices
@@ -300,7 +303,7 @@ class LogStorage:
             raise InvariantViolation(f"a batch of {draft.length} bytes, at most {BATCH_BYTES_MAX}")
         segment = self._segments[max(self._segments)]
         room = segment.header.segment_bytes - TRAILER_BATCH_BYTES - segment.end.offset
-        if draft.length > room:
+        if draft.length > room - segment.header.salt % (self._options.stagger_bytes + 1):
             try:
                 segment = self._cut(segment, draft.length)
             except OSError as error:

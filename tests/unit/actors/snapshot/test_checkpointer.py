@@ -143,6 +143,23 @@ def test_a_checkpoint_is_made_and_its_mark_asked_for(bench: Bench) -> None:
     assert bench.marks[0].snapshot == SnapshotMetadata(20, 1, CONF_STATE)
 
 
+@pytest.mark.parametrize(
+    ("pause", "log_growth", "wanted", "yields"),
+    [(0.5, 0, 0, True), (0.001, 0, 0, False), (0.5, 100, 0, False), (0.5, 0, 20, False)],
+    ids=["slow disk", "fast disk", "outgrown by the log", "awaited by a member"],
+)
+def test_a_checkpoint_yields_to_a_slow_log(bench, pause, log_growth, wanted, yields):
+    bench.store.apply(20)
+    bench.log()
+    bench.turns(1)
+    began = bench.clock.seconds
+    bench.checkpointer.log_size(LogSize(0, 0, 1000 + log_growth, pause_seconds=pause))
+    bench.checkpointer.wanted_by_peer = wanted
+    bench.turns(9)
+    assert bench.indexes() == [20]
+    assert int((bench.clock.seconds - began) / 0.5) == (4 if yields else 0)
+
+
 def test_without_room_a_checkpoint_is_given_up_counted_and_made_later(bench: Bench) -> None:
     """What is left of the disk is for log and store; the pages of the store are let go of at once."""
     bench.disk.room_bytes = Copy.bytes_total - 1

@@ -71,6 +71,20 @@ def disk() -> MemoryFileSystem:
     return MemoryFileSystem()
 
 
+def test_members_with_the_same_entries_begin_their_segments_at_different_ones() -> None:
+    cuts = set()
+    for salt in (1, 1024, 2048):
+        disk = MemoryFileSystem()
+        storage = opened(
+            disk, segment_bytes=4 * SMALL, stagger_bytes=SMALL, salt=lambda salt=salt: salt
+        )
+        for index in range(1, 101):
+            storage.append([appended(index, index, data=bytes(200))])
+        assert len(reopened(disk, storage).read(1, 101, 1 << 20)) == 100
+        cuts.add(first_indexes_of(disk)[1])
+    assert len(cuts) == 3
+
+
 def test_a_new_log_is_pristine_and_empty(disk: MemoryFileSystem) -> None:
     storage = opened(disk)
     state = storage.state()
