@@ -6,7 +6,7 @@ Here the spawner is asked, messages are sent and questions about the node answer
 
 Invariants
     - Every process asked for is in the `ProcessTable` until its death is reported.
-    - Nothing here waits, except poll.
+    - Nothing here waits, except poll and a repair that moves files.
 """
 
 from __future__ import annotations
@@ -14,7 +14,6 @@ from __future__ import annotations
 import os
 import signal
 import time
-from contextlib import closing
 from pathlib import Path
 from typing import Final
 
@@ -57,9 +56,8 @@ from zetcd.messages.node import (
 from zetcd.messages.top import GatewayTraffic, TopQuery
 from zetcd.name_lookup import NameAnswer, NameLookups
 from zetcd.runtime.clock import Clock
-from zetcd.runtime.files.archive_hold import read_summary
-from zetcd.runtime.files.runtime_directory import DataDirectory
-from zetcd.runtime.mailbox import Address, ZmqMailbox
+from zetcd.runtime.files.runtime_directory import DataDirectory, make_private_directory
+from zetcd.runtime.mailbox import Address, ZmqMailbox, socket_path
 from zetcd.runtime.processes.service_notify import notify
 from zetcd.runtime.processes.spawner import EventKind, Spawner, SpawnerEvent
 from zetcd.runtime.processes.stop_signals import arrived
@@ -160,14 +158,9 @@ class Supervisor:
         self._began = began
         self._policy = RestartPolicy(config.supervisor, self._addresses, now)
         self._processes = ProcessTable(spawner.pid, now)
-        self._mailbox = ZmqMailbox(
-            config.runtime_dir,
-            SUPERVISOR,
-            data.next_incarnation(),
-            neighbours=self._addresses,
-            decoder=INBOX,
-            context=context,
-        )
+        self._context = context
+        self._poller = zmq.Poller()
+        self._mailbox = self._open_mailbox()
         self._control = ControlServer(context, Path(config.runtime_dir), self._asked)
         self._entry_mark = EntryMark(config.memory_dir or config.runtime_dir)
         self._entry_mark.clear()
@@ -195,6 +188,18 @@ class Supervisor:
         self._give_up_at = 0.0
         self._exit_code = ExitCode.OK
 
+    def _open_mailbox(self) -> ZmqMailbox:
+        mailbox = ZmqMailbox(
+            self._config.pipe_dir(),
+            SUPERVISOR,
+            self._data.next_incarnation(),
+            neighbours=self._addresses,
+            decoder=INBOX,
+            context=self._context,
+        )
+        self._poller.register(mailbox.inbox, zmq.POLLIN)
+        return mailbox
+
     def run(self) -> ExitCode:
         """Run the node until it stops; return the exit code of the process.
 
@@ -202,17 +207,18 @@ class Supervisor:
             SpawnerGone: the spawner died, and all actors with it.
             OSError: the next incarnation could not be noted.
         """
-        poller = zmq.Poller()
-        poller.register(self._mailbox.inbox, zmq.POLLIN)
+        poller = self._poller
         poller.register(self._control.inbox, zmq.POLLIN)
         poller.register(self._spawner.fileno(), zmq.POLLIN)
         poller.register(self._signals, zmq.POLLIN)
         poller.register(self._names.fileno(), zmq.POLLIN)
-        with closing(self._mailbox):
+        try:
             while not self._is_over:
                 self.turn()
                 # Round up: waking a fraction of a millisecond early would spin until the timer is due.
                 poller.poll(int(self._wait_seconds() * 1000 + 0.999))
+        finally:
+            self._mailbox.close()
         return self._exit_code
 
     def turn(self) -> None:
@@ -257,7 +263,10 @@ class Supervisor:
             self._tell_found(answer)
         self._observe_silent(now)
         self._policy.handle_timer(now)
-        self._repair(now)
+        if self._plan is None and self._has_lost_sockets():
+            self._restore_memory_directory()
+        else:
+            self._repair(now)
         self._perform(now)
         self._advance_stop(now)
         self._note_readiness(now)
@@ -265,7 +274,6 @@ class Supervisor:
         self._control.serve()
         if now >= self._next_sample:
             self._next_sample = now + _SAMPLE_SECONDS
-            telemetry.follow_files()
             self._processes.sample(now)
 
     def _wait_seconds(self) -> float:
@@ -390,6 +398,25 @@ class Supervisor:
         return code
 
     # --- what is done ---------------------------------------------------------------------------
+
+    def _has_lost_sockets(self) -> bool:
+        directory = self._config.pipe_dir()
+        is_in_memory = directory == self._config.memory_dir
+        return is_in_memory and not os.path.lexists(socket_path(directory, SUPERVISOR))
+
+    def _restore_memory_directory(self) -> None:
+        """Restart all actors, whose store and sockets were removed, as logind does when a user logs out."""
+        directory = self._config.memory_dir
+        self._policy.hold(frozenset(ActorRole))
+        if self._processes.all():
+            return
+        self._log.warning(
+            "the directory in memory was removed; restarting all actors", directory=directory
+        )
+        make_private_directory(Path(directory), "apply.store-location")
+        self._poller.unregister(self._mailbox.inbox)
+        self._mailbox.close()
+        self._mailbox = self._open_mailbox()
 
     def _repair(self, now: float) -> None:
         if self._plan is not None:
@@ -541,7 +568,7 @@ class Supervisor:
             actors=self._processes.statuses(
                 self._addresses, self._policy, incarnation=self._mailbox.incarnation, now=now
             ),
-            archive=read_summary(Path(config.wal_dir)),
+            archive=self._health.archive_summary(),
             verdict=self._health.verdict(now, time.time()),
         )
 

@@ -77,7 +77,7 @@ def run_small_actor(config: Config, address: Address, incarnation: int) -> int:
     while order == "silent":
         time.sleep(60)
     mailbox = ZmqMailbox(
-        config.runtime_dir,
+        config.pipe_dir(),
         address,
         incarnation,
         neighbours=(SUPERVISOR,),

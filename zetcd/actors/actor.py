@@ -18,7 +18,6 @@ from zetcd.messages.node import ActorReport, ActorRole, Drained, Figure, Hello, 
 from zetcd.runtime.clock import Clock
 from zetcd.runtime.mailbox import Address, Mailbox
 from zetcd.runtime.sockets.inlet import Pollable, Waiter
-from zetcd.telemetry import log as telemetry
 
 SUPERVISOR: Final = Address(ActorRole.SUPERVISOR)
 RAFT: Final = Address(ActorRole.RAFT)
@@ -105,7 +104,6 @@ class Actor:
     def report(self, now: float) -> None:
         """Tell the supervisor that this actor is alive and how it is."""
         self._next_report = now + REPORT_INTERVAL_SECONDS
-        telemetry.follow_files()
         report = ActorReport(os.getpid(), self.is_ready, self.facts(), self.metrics())
         is_due = now >= self._quiet_until or report != self._reported
         if is_due and self.mailbox.send(SUPERVISOR, report):

@@ -131,7 +131,7 @@ def run_actor(config: Config, address: Address, incarnation: int) -> int:
     try:
         inbox, neighbours, build = _parts(import_module(MODULES[address.role]))
         mailbox = ZmqMailbox(
-            config.runtime_dir,
+            config.pipe_dir(),
             address,
             incarnation,
             neighbours=neighbours(config, address.instance),

@@ -174,8 +174,10 @@ def run_node(
     except OSError as error:
         ending = Ending(ExitCode.DISK, None)
         log.error("stopped by the operating system", error=str(error), exit_code=int(ending.code))
-    log.info("stopped", exit_code=int(ending.code))
-    telemetry.say_as_etcd(config, (etcd_lines.closed(config),))
+    finally:
+        log.info("stopped", exit_code=int(ending.code))
+        telemetry.say_as_etcd(config, (etcd_lines.closed(config),))
+        telemetry.close()
     return ending
 
 
@@ -223,7 +225,7 @@ def _supervise(
     runtime_dir = socket_directory(Path(config.runtime_dir), spare_runtime_dir(config))
     config = replace(config, runtime_dir=str(runtime_dir))
     clear_sockets(runtime_dir)
-    tokens_of(config)
+    tokens_of(config, follows_files=False)
     native_keys(config)
     with with_tunnel(with_certificates(config)) as prepared:
         _check_listening(prepared)
@@ -275,16 +277,15 @@ def _run(
     notify_socket: str,
 ) -> Ending:
     stamp_start(_parts(config))
+    clear_sockets(Path(config.pipe_dir()))
     program.preload()
     preload_cryptography(config)
     addresses = {str(each): each for each in actor_addresses(config)}
-    # The spawner logs nothing: it would keep log files that were rotated away.
-    telemetry.close_files()
-    spawner = Spawner.start(
-        lambda name, incarnation: program.run(config, addresses[name], incarnation),
-        label=config.name,
-    )
-    telemetry.configure(config, actor="supervisor-0")
+    with telemetry.queue_across_fork():
+        spawner = Spawner.start(
+            lambda name, incarnation: program.run(config, addresses[name], incarnation),
+            label=config.name,
+        )
     context: zmq.Context[zmq.Socket[bytes]] | None = None
     ending: Ending | None = None
     try:

@@ -6,8 +6,9 @@ Invariant: a `Config` never changes; it is read once, checked whole, and handed 
 from __future__ import annotations
 
 import math
+import os
 from dataclasses import dataclass, field, fields
-from typing import NamedTuple
+from typing import Final, NamedTuple
 
 from zetcd.config.membership_id import cluster_id_of, member_id_of
 from zetcd.config.rules import Rule, key_of, setting, write_section
@@ -67,6 +68,10 @@ class PeerTunnel(NamedTuple):
     descriptor: int
 
 
+#: A socket's path has 107 bytes at most, its name included.
+_PIPE_DIR_BYTES_MAX: Final = 88
+
+
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Config:
     """The configuration of one node.
@@ -89,7 +94,8 @@ class Config:
     #: Never write values unencrypted: refuse to start without keys, and refuse writes while a member lacks them.
     #: Set it on every member.
     encryption_required: bool = setting(False)
-    #: Directory of the sockets between actors; empty = ``<data-dir>/run`` if that is short enough.
+    #: Directory of the control sockets; empty = ``<data-dir>/run`` if that is short enough. The sockets between
+    #: actors are there too if the member has no directory on a tmpfs.
     runtime_dir: str = setting("")
     #: URLs on which this member listens for other members; ``https`` for TLS.
     listen_peer_urls: tuple[str, ...] = setting(("tcp://127.0.0.1:2380",))
@@ -333,6 +339,11 @@ class Config:
         is_alone = len(parse_initial_cluster(self.initial_cluster)) == 1 and not self.join
         grace = 1 if is_alone else 2 * self.raft.ticks_per_heartbeat
         return max(0, self.election_ticks() - grace)
+
+    def pipe_dir(self) -> str:
+        """Return the directory of the sockets between actors. On a disk, even connecting to one could wait."""
+        is_usable = 0 < len(os.fsencode(self.memory_dir)) <= _PIPE_DIR_BYTES_MAX
+        return self.memory_dir if is_usable else self.runtime_dir
 
     def store_dir(self) -> str:
         """Return the directory in which processes open the LMDB file, which apply writes and others read."""

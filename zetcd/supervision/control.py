@@ -8,7 +8,13 @@ from pathlib import Path
 import msgspec
 import zmq
 
-from zetcd.supervision.node_status import CONTROL_NAME, ControlError, ControlRequest, NodeStatus
+from zetcd.supervision.node_status import (
+    CONTROL_NAME,
+    SUPERVISOR_NAME,
+    ControlError,
+    ControlRequest,
+    NodeStatus,
+)
 
 #: Bytes of a question; a longer one closes the connection.
 _REQUEST_BYTES_MAX = 4_096
@@ -29,6 +35,9 @@ class ControlServer:
         self._socket.setsockopt(zmq.LINGER, 0)
         self._socket.setsockopt(zmq.MAXMSGSIZE, _REQUEST_BYTES_MAX)
         self._socket.bind(f"ipc://{runtime_dir}/{CONTROL_NAME}")
+        if not (runtime_dir / SUPERVISOR_NAME).exists():
+            # `zetcd status` recognises a member by these two names, and the supervisor's inbox may be elsewhere.
+            self._socket.bind(f"ipc://{runtime_dir}/{SUPERVISOR_NAME}")
 
     @property
     def inbox(self) -> zmq.Socket[bytes]:

@@ -11,6 +11,7 @@ from zetcd.config import Config
 from zetcd.messages.node import Figure
 from zetcd.metrics import sample
 from zetcd.supervision.node_status import ActorStatus, NodeStatus
+from zetcd.telemetry.log import dropped_lines
 
 
 def node_metrics(
@@ -30,6 +31,7 @@ def node_metrics(
         sample("os_fd_limit", fds),
         sample("etcd_server_quota_backend_bytes", config.quota_bytes() or 0),
         sample("zetcd_build_info", 1, __version__),
+        sample("zetcd_log_lines_dropped_total", dropped_lines()),
         *(each for actor in actors for each in _actor_metrics(actor)),
     )
 

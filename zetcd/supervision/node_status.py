@@ -16,6 +16,8 @@ from zetcd.messages.health import ReplicatorReport
 
 #: Name of the control socket in the runtime directory.
 CONTROL_NAME: Final = "control"
+#: A socket beside it, which tells a member from other programs that have a socket named ``control``.
+SUPERVISOR_NAME: Final = "supervisor-0"
 
 
 class ControlRequest(msgspec.Struct, frozen=True):

@@ -23,6 +23,7 @@ from zetcd.messages.damage import DamageFound, Part
 from zetcd.messages.health import ClusterView
 from zetcd.messages.node import ActorRole, Figure
 from zetcd.metrics import sample
+from zetcd.runtime.files.background import LatestResult
 from zetcd.runtime.files.checkpoints import TABLES_NAME, CheckpointFiles
 from zetcd.runtime.files.damaged_files import (
     DAMAGED_NAME,
@@ -76,6 +77,9 @@ class Repairs:
         self._next_store_check = self._next_cleanup = 0.0
         self._loaded_at = 0
         self._was_store_missing = self._is_log_unknown = False
+        # These run while nothing is damaged too, so they must not hold up the supervisor.
+        self._cleaning_up = LatestResult(self._clean_up, None)
+        self._noting_others = LatestResult(self._note_others, None)
 
     def report(self, found: Found, finder: ActorRole = ActorRole.SUPERVISOR) -> None:
         """Take a report of damage."""
@@ -117,10 +121,11 @@ class Repairs:
             seconds = round(time.time() - repair.began, 1)
             self._log.info("damage repaired", part=repair.part.value, seconds=seconds)
         self._store_ledger()
-        self._note_others()
+        if self._had_others != self.policy.had_others:
+            self._noting_others()
         if (steps.done or now >= self._next_cleanup) and not self.policy.needs_damaged_files(seen):
             self._next_cleanup = now + _CLEANUP_SECONDS
-            self._clean_up()
+            self._cleaning_up()
         if ledger.gave_up:
             return f"{steps.stop}. To try again on this machine, remove {self._path}. {_WAY_OUT}"
         return f"{steps.stop}. {_WAY_OUT}" if steps.stop else ""
@@ -166,6 +171,8 @@ class Repairs:
         return names
 
     def _set_aside(self, found: Found) -> None:
+        # A clean-up that began before this damage must not see its files.
+        self._cleaning_up.finish()
         config, damage = self._config, found.damage
         parent = config.wal_dir if damage.part is Part.LOG else config.data_dir
         target = f"{parent}/{DAMAGED_NAME}/{damage.part}-{datetime.now(UTC):%Y%m%dT%H%M%S.%fZ}"
@@ -224,13 +231,12 @@ class Repairs:
                     self._log.info("removed damaged files", directory=str(each))
 
     def _note_others(self) -> None:
-        if self._had_others != self.policy.had_others:
-            self._had_others = self.policy.had_others
-            with suppress(OSError):
-                if self._had_others:
-                    self._others_path.touch(0o600)
-                else:
-                    self._others_path.unlink()
+        self._had_others = self.policy.had_others
+        with suppress(OSError):
+            if self._had_others:
+                self._others_path.touch(0o600)
+            else:
+                self._others_path.unlink()
 
     def _read(self) -> Ledger:
         try:

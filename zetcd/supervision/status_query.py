@@ -14,13 +14,12 @@ import msgspec
 from zetcd.config import Config
 from zetcd.config.loading import used_spare_runtime_dir
 from zetcd.messages.health import ReplicatorReport
-from zetcd.supervision.node_status import CONTROL_NAME, ControlRequest, NodeStatus
+from zetcd.supervision.node_status import CONTROL_NAME, SUPERVISOR_NAME, ControlRequest, NodeStatus
 
 #: A supervisor answers within a turn of its loop; a longer silence means that it is stuck.
 ANSWER_SECONDS_MAX: Final = 2.0
 #: Column of the path in /proc/net/unix.
 _PATH_COLUMN: Final = 7
-_SUPERVISOR_SOCKET: Final = "supervisor-0"
 #: The process, user and group at the other end of a unix socket.
 _CREDENTIALS: Final = struct.Struct("iII")
 
@@ -63,7 +62,7 @@ def ask_running() -> list[NodeReply]:
     controls = [
         each
         for each in paths
-        if each.name == CONTROL_NAME and each.with_name(_SUPERVISOR_SOCKET) in paths
+        if each.name == CONTROL_NAME and each.with_name(SUPERVISOR_NAME) in paths
     ]
     request = ControlRequest("status")
     replies = [_ask_at(str(each.parent), each, ANSWER_SECONDS_MAX, request) for each in controls]

@@ -1,7 +1,7 @@
 """The one structured log of a process; the only place where logging is set up.
 
-Each line is one event with ``node``, ``actor`` and ``term``, as JSON or as text for people. A line
-is written with a single system call, so that lines of several actors on one stderr stay whole.
+Each line is one event with ``node``, ``actor`` and ``term``, as JSON or as text for people.
+A running member's lines go through `log_queue`; other programs write theirs directly.
 Events below the level cost one call of an empty function.
 
 Cores never import this module: they take an optional ``trace`` callable.
@@ -10,12 +10,9 @@ Secrets (tokens, passwords, values of keys) are never passed to it.
 
 from __future__ import annotations
 
-import contextlib
 import logging
-import os
-import sys
-from collections.abc import Iterable
-from pathlib import Path
+from collections.abc import Iterable, Iterator
+from contextlib import contextmanager
 from typing import Final, cast
 
 import structlog
@@ -26,6 +23,8 @@ from zetcd.messages.request_text import printable
 from zetcd.scalars import Term
 from zetcd.telemetry import zap as telemetry_zap
 from zetcd.telemetry.etcd_lines import Line
+from zetcd.telemetry.log_queue import LogQueue
+from zetcd.telemetry.outputs import Output
 
 _LEVELS: Final = {
     "debug": logging.DEBUG,
@@ -35,10 +34,6 @@ _LEVELS: Final = {
 }
 #: Fields of several lines, which the program itself has made.
 _TRACEBACKS: Final = ("exception", "traceback")
-#: Outputs that are not files.
-_STREAMS: Final = ("stderr", "default", "stdout")
-#: Permission of a log file: it names keys and addresses.
-_FILE_MODE: Final = 0o640
 
 
 class _Context:
@@ -97,7 +92,8 @@ def configure_process(
     Args:
         level: least severe level shown: debug, info, warn or error.
         log_format: ``json`` or ``console``.
-        outputs: ``stderr``, ``stdout`` or paths of files, which are appended to.
+        outputs: ``stderr``, ``stdout`` or paths of files, which are appended to. A process that has
+            inherited a queue keeps that instead.
         node: name of the member, in every line.
         actor: address of the actor, in every line.
         logger: ``native``, or ``zap`` for lines of etcd's shape.
@@ -111,7 +107,7 @@ def configure_process(
         processors=(
             _zap_processors(log_format)
             if logger == "zap"
-            else _processors(log_format, is_terminal=all(os.isatty(each) for each in _writer.files))
+            else _processors(log_format, is_terminal=_writer.is_terminal)
         ),
         wrapper_class=structlog.make_filtering_bound_logger(_LEVELS[level]),
         logger_factory=lambda *_: _writer,
@@ -120,13 +116,32 @@ def configure_process(
     _catch_library_logs()
 
 
-def follow_files() -> None:
-    """Write to new log files if the old ones were moved away, as logrotate does."""
-    _writer.follow()
+@contextmanager
+def queue_across_fork() -> Iterator[None]:
+    """Send lines through a queue from now on, here and in the processes that are forked within the block.
+
+    Those processes hold no log file. The queue's threads start after the block, and `close` ends them.
+
+    Raises:
+        OSError: a log file cannot be opened again.
+    """
+    names = [each.name for each in _writer.outputs]
+    queue = LogQueue(is_terminal=_writer.is_terminal)
+    _writer.close()
+    _writer.queue = queue
+    try:
+        yield
+    finally:
+        queue.start(map(Output, names))
 
 
-def close_files() -> None:
-    """Close the log files; nothing is logged until the log is configured again."""
+def dropped_lines() -> int:
+    """Return how many lines the queue has dropped."""
+    return 0 if _writer.queue is None else _writer.queue.dropped_count
+
+
+def close() -> None:
+    """Write what is queued and close the log files; nothing is logged until the log is configured again."""
     _writer.close()
 
 
@@ -149,54 +164,47 @@ def say_as_etcd(config: Config, lines: Iterable[Line]) -> None:
 
 
 class LineWriter:
-    """Writes whole lines to file descriptors, one system call each.
+    """Hands whole lines to the member's queue if there is one, and otherwise to the outputs."""
 
-    An output that fails (a closed pipe, a full disk) loses lines; it never stops the process.
-    """
+    __slots__ = ("outputs", "queue")
 
-    __slots__ = ("_paths", "files")
+    def __init__(self) -> None:
+        """Write nowhere until `open` is called."""
+        self.outputs: tuple[Output, ...] = ()
+        self.queue: LogQueue | None = None
 
-    def __init__(self, files: tuple[int, ...] = ()) -> None:
-        """Write to these file descriptors."""
-        self.files = files
-        #: Log files that belong to the writer, by descriptor.
-        self._paths: dict[int, str] = {}
+    @property
+    def _targets(self) -> tuple[Output | LogQueue, ...]:
+        return self.outputs if self.queue is None else (self.queue,)
+
+    @property
+    def is_terminal(self) -> bool:
+        """Whether all lines end up on terminals."""
+        return all(each.is_terminal for each in self._targets)
 
     def open(self, outputs: Iterable[str]) -> None:
-        """Write to what the configuration calls the outputs, instead of everything before.
+        """Replace the outputs, unless lines go to a queue.
 
         Raises:
             OSError: a log file cannot be opened.
         """
-        self.close()
-        opened = {_open(output): output for output in outputs}
-        self.files = tuple(opened)
-        self._paths = {file: path for file, path in opened.items() if path not in _STREAMS}
+        if self.queue is None:
+            self.close()
+            names = dict.fromkeys("stderr" if each == "default" else each for each in outputs)
+            self.outputs = tuple(map(Output, names))
 
     def close(self) -> None:
-        """Write nothing any more, and close the log files."""
+        """Write nothing any more, and close the queue or the log files."""
         # Their numbers may soon mean other files: nobody may write to them again.
-        files, self.files, self._paths = self._paths, (), {}
-        for file in files:
-            os.close(file)
-
-    def follow(self) -> None:
-        """Reopen each log file that is not at its path any more."""
-        for file, path in self._paths.items():
-            with contextlib.suppress(OSError):
-                if not _is_at(file, path):
-                    new = _open(path)
-                    os.dup2(new, file, inheritable=False)
-                    os.close(new)
+        targets, self.outputs, self.queue = self._targets, (), None
+        for each in targets:
+            each.close()
 
     def msg(self, line: str) -> None:
         """Write one line."""
-        if self._paths:
-            self.follow()
         content = line.encode(errors="backslashreplace") + b"\n"
-        for file in self.files:
-            with contextlib.suppress(OSError):
-                os.write(file, content)
+        for each in self._targets:
+            each.write(content)
 
     # structlog calls the method named like the level.
     log = debug = info = warning = warn = error = critical = exception = fatal = msg
@@ -204,21 +212,6 @@ class LineWriter:
 
 #: Writes every line of this process. There is one, since loggers keep it for ever.
 _writer: Final = LineWriter()
-
-
-def _is_at(file: int, path: str) -> bool:
-    try:
-        return os.path.samestat(os.fstat(file), Path(path).stat())
-    except FileNotFoundError:
-        return False
-
-
-def _open(output: str) -> int:
-    if output in ("stderr", "default"):
-        return sys.__stderr__.fileno() if sys.__stderr__ else 2
-    if output == "stdout":
-        return sys.__stdout__.fileno() if sys.__stdout__ else 1
-    return os.open(output, os.O_WRONLY | os.O_CREAT | os.O_APPEND | os.O_CLOEXEC, _FILE_MODE)
 
 
 def _processors(log_format: str, *, is_terminal: bool) -> list[Processor]:

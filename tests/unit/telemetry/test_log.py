@@ -4,7 +4,6 @@ from __future__ import annotations
 
 import json
 import logging
-import os
 from collections.abc import Iterator
 from pathlib import Path
 
@@ -111,23 +110,20 @@ def test_libraries_log_into_the_same_place(path: Path) -> None:
     assert (line["event"], line["library"], line["level"]) == ("odd: 5", "some.library", "warning")
 
 
-def test_an_output_that_fails_loses_lines_and_nothing_else() -> None:
-    reader, writer = os.pipe()
-    os.close(reader)
-    telemetry.LineWriter((writer,)).msg("nobody reads this")
-    os.close(writer)
+def test_an_output_that_fails_loses_lines_and_nothing_else(path: Path) -> None:
+    telemetry.configure_process(outputs=("/dev/full", str(path)))
+    telemetry.get_logger().info("kept")
+    assert [line["event"] for line in lines_of(path)] == ["kept"]
 
 
 def test_a_log_file_that_was_moved_away_is_followed_by_a_new_one(path: Path) -> None:
-    """What logrotate does; a process that logs nothing does not keep the old file either."""
+    """What logrotate does."""
     telemetry.configure_process(outputs=(str(path),))
     log = telemetry.get_logger()
     log.info("old")
     path.rename(path.with_name("log.1"))
     log.info("new")
     path.rename(path.with_name("log.2"))
-    telemetry.follow_files()
-    assert path.read_text() == ""
     events = [lines_of(path.with_name(name))[0]["event"] for name in ("log.1", "log.2")]
     assert events == ["old", "new"]
 
@@ -136,7 +132,7 @@ def test_a_logger_of_an_earlier_set_up_never_writes_into_somebody_elses_file(pat
     telemetry.configure_process(outputs=(str(path),))
     log = telemetry.get_logger()
     log.info("first")
-    telemetry.close_files()
+    telemetry.close()
     with path.with_name("data").open("w+") as other:
         log.info("lost")
         assert other.read() == ""

@@ -1,6 +1,6 @@
 """What an actor does that ends because of its files: it says so, and the supervisor repairs them.
 
-A message might be lost with its process, so the report is a file in the runtime directory.
+A message might be lost with its process, so the report is a file, in memory if possible.
 """
 
 from __future__ import annotations
@@ -61,7 +61,7 @@ def take_report(config: Config, pid: int) -> DamageFound | None:
 
 
 def _report_path(config: Config, pid: int) -> Path:
-    return Path(config.runtime_dir) / f"damage-{config.start_id:x}-{pid}"
+    return Path(config.memory_dir or config.runtime_dir) / f"damage-{config.start_id:x}-{pid}"
 
 
 def distrust_store(config: Config) -> None:

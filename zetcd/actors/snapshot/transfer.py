@@ -86,7 +86,7 @@ def receiving_options(config: Config) -> ReceivingOptions:
 def listen_url(config: Config) -> str:
     """Return where peers fetch that do not do so at the peer port; with TLS it is the peer port all the same."""
     if _secure_url(config):
-        return f"ipc://{inbound_path(config.runtime_dir, Channel.SNAPSHOT)}"
+        return f"ipc://{inbound_path(config.pipe_dir(), Channel.SNAPSHOT)}"
     host = peer_endpoint(config.listen_peer_urls[0]).rpartition(":")[0]
     return f"{host}:{config.snapshot.port}"
 

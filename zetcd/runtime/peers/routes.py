@@ -77,7 +77,7 @@ class PeerRoutes:
     @classmethod
     def of(cls, config: Config) -> PeerRoutes:
         """Return the routes of a node."""
-        return cls(config.peer_tunnel, config.runtime_dir)
+        return cls(config.peer_tunnel, config.pipe_dir())
 
     def bind(self, socket: zmq.Socket[bytes], urls: Sequence[str], channel: Channel) -> None:
         """Bind ``listen-peer-urls``; all that have TLS are one socket of the runtime directory.

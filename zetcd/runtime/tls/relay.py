@@ -299,7 +299,7 @@ class PeerRelay:
     async def _hand_in(self, end: PipedEnd, channel: Channel) -> None:
         """Join a member's connection with the actor that it is for."""
         near = PipedEnd()
-        path = inbound_path(self._config.runtime_dir, channel)
+        path = inbound_path(self._config.pipe_dir(), channel)
         try:
             await asyncio.get_running_loop().create_unix_connection(lambda: near, path)
         except OSError:

@@ -1,0 +1,131 @@
+"""Carries the log lines of a member's processes to its outputs, so that no process waits for an output.
+
+    actors, supervisor ──one packet a line──► receiving thread ──► a queue and a thread for each output
+
+The threads run in the supervisor. A line that was sent is in the kernel, so it survives the crash of its actor.
+A line that does not fit into the socket or into a queue is dropped and counted.
+"""
+
+from __future__ import annotations
+
+import socket
+import struct
+import threading
+from collections import deque
+from collections.abc import Iterable
+from typing import Final
+
+import structlog
+
+from zetcd.telemetry.outputs import Output
+
+#: Bytes of lines that may wait for one output.
+QUEUE_BYTES_MAX: Final = 2 * 1024 * 1024
+#: A longer line is dropped. With Linux's default limits, the socket holds two of this length.
+LINE_BYTES_MAX: Final = 192 * 1024
+#: Each packet begins with the number of lines that its sender has dropped since its last packet.
+_HEADER: Final = struct.Struct(">Q")
+#: An idle output looks this often whether its file was moved away.
+_FOLLOW_SECONDS: Final = 1.0
+#: When the member stops, an output has this long to take the remaining lines.
+_PATIENCE_SECONDS: Final = 2.0
+
+
+class LogQueue:
+    """Made before the spawner is forked, so that every process inherits it; `start` follows after the fork."""
+
+    def __init__(self, *, is_terminal: bool = False) -> None:
+        """Make the socket; ``is_terminal`` says whether all outputs are terminals."""
+        self.is_terminal = is_terminal
+        self._sender, self._receiver = socket.socketpair(socket.AF_UNIX, socket.SOCK_SEQPACKET)
+        self._sender.setsockopt(socket.SOL_SOCKET, socket.SO_SNDBUF, QUEUE_BYTES_MAX)
+        self._sender.setblocking(False)
+        self._unsent_count = 0
+        self._writers: list[_Writer] = []
+        self._thread = threading.Thread(target=self._receive, daemon=True)
+
+    def write(self, line: bytes) -> None:
+        """Queue one line or drop it; never waits."""
+        is_sent = len(line) <= LINE_BYTES_MAX and self._send(line)
+        self._unsent_count = 0 if is_sent else self._unsent_count + 1
+
+    def _send(self, line: bytes) -> bool:
+        try:
+            self._sender.send(_HEADER.pack(self._unsent_count) + line, socket.MSG_NOSIGNAL)
+        except OSError:
+            return False
+        return True
+
+    @property
+    def dropped_count(self) -> int:
+        """The number of lines that the worst output has missed."""
+        return max((each.dropped_count for each in self._writers), default=0)
+
+    def start(self, outputs: Iterable[Output]) -> None:
+        """Begin to write the lines to ``outputs``, which the queue closes."""
+        self._writers = [_Writer(each) for each in outputs]
+        self._thread.start()
+
+    def _receive(self) -> None:
+        while packet := self._receiver.recv(_HEADER.size + LINE_BYTES_MAX):
+            (unsent_count,) = _HEADER.unpack_from(packet)
+            for writer in self._writers:
+                writer.add(packet[_HEADER.size :], unsent_count)
+
+    def close(self) -> None:
+        """Take no more lines from any process, and write the remaining ones unless an output is blocked."""
+        self._sender.shutdown(socket.SHUT_WR)
+        if self._thread.is_alive():
+            self._thread.join()
+        for writer in self._writers:
+            writer.finish()
+        self._sender.close()
+        self._receiver.close()
+
+
+class _Writer:
+    """The queue and the thread of one output, so that a blocked output does not hold up another one."""
+
+    def __init__(self, output: Output) -> None:
+        self._output = output
+        self._changed = threading.Condition()
+        self._lines: deque[bytes] = deque()
+        self._bytes_count = 0
+        self._is_closing = False
+        self.dropped_count = self._reported_count = 0
+        self._thread = threading.Thread(target=self._run, daemon=True)
+        self._thread.start()
+
+    def add(self, line: bytes, unsent_count: int) -> None:
+        """Queue a line. The oldest lines make room for it, because the last ones explain a crash."""
+        with self._changed:
+            self._lines.append(line)
+            self._bytes_count += len(line)
+            self.dropped_count += unsent_count
+            while self._bytes_count > QUEUE_BYTES_MAX:
+                self._bytes_count -= len(self._lines.popleft())
+                self.dropped_count += 1
+            self._changed.notify()
+
+    def _take(self) -> bytes:
+        with self._changed:
+            self._changed.wait_for(lambda: self._lines or self._is_closing, _FOLLOW_SECONDS)
+            line = self._lines.popleft() if self._lines else b""
+            self._bytes_count -= len(line)
+            return line
+
+    def _run(self) -> None:
+        while not self._is_closing or self._lines:
+            self._output.write(self._take())
+            if not self._lines and (count := self.dropped_count - self._reported_count):
+                self._reported_count += count
+                structlog.get_logger().warning(
+                    "log lines were dropped", lines=count, output=self._output.name
+                )
+        self._output.close()
+
+    def finish(self) -> None:
+        with self._changed:
+            self._is_closing = True
+            self._changed.notify()
+        self._thread.join(_PATIENCE_SECONDS)
