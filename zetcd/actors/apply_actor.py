@@ -41,7 +41,7 @@ from zetcd.actors.apply.proposer import Proposer
 from zetcd.actors.apply.standby import StandbyDuties
 from zetcd.actors.apply.store_conversion import StoreConversion
 from zetcd.actors.apply.store_encryption import StoreEncryption, encryption_of
-from zetcd.actors.apply.store_moves import moves_of
+from zetcd.actors.apply.store_moves import memory_samples, moves_of
 from zetcd.actors.apply.store_opening import Shortfall, open_store
 from zetcd.actors.run import ActorSetting
 from zetcd.actors.slow_request_log import say_slow_apply
@@ -640,7 +640,11 @@ class ApplyActor(Actor):
         """Return counts and sizes for /metrics."""
         open_reads = self._backend.open_reads()
         samples = self._metrics.samples(self._applier, self._size, open_reads=open_reads)
-        samples = (*samples, sample("zetcd_apply_long_entry_seconds", self._long.seconds))
+        samples = (
+            *samples,
+            sample("zetcd_apply_long_entry_seconds", self._long.seconds),
+            *memory_samples(self._moves),
+        )
         return samples if self._encryption is None else (*samples, self._encryption.sample())
 
     def facts(self) -> tuple[tuple[str, str], ...]:

@@ -49,6 +49,7 @@ def findings_of(roster: Roster, now: float) -> tuple[Finding, ...]:
         *_long_entries(roster),
         *_encryption(roster),
         *_disks(roster),
+        *_stores_on_disk(roster),
         *backup_findings(roster),
         *standby_findings(roster),
         *_restarts(roster),
@@ -294,6 +295,23 @@ def _disks(roster: Roster) -> Iterator[Finding]:
     else:
         text = f"An fdatasync takes long: {times}. Writes do not need these disks now."
         yield Finding("disk-slow", Severity.NOTE, text, steps, _ids(list(slow)))
+
+
+def _stores_on_disk(roster: Roster) -> Iterator[Finding]:
+    budgets = {
+        each: budget
+        for each in roster.members
+        if each.id in roster.reports
+        and (budget := roster.reports[each.id].condition.space.memory_budget_bytes) is not None
+    }
+    if budgets:
+        sizes = ", ".join(f"{label(each)} {budget >> 20} MiB" for each, budget in budgets.items())
+        text = (
+            "A store that did not fit in memory is on the disk, so a slow disk delays that member's calls. "
+            f"Memory budget: {sizes}."
+        )
+        steps = (Step('See "The budget" in `zetcd manual store-in-memory`.'),)
+        yield Finding("store-on-disk", Severity.NOTE, text, steps, _ids(list(budgets)))
 
 
 def _restarts(roster: Roster) -> Iterator[Finding]:

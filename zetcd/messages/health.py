@@ -87,6 +87,8 @@ class StoreSpace(Message, frozen=True):
     compacts: bool = False
     #: The member has ``auto-disarm-nospace``.
     disarms: bool = False
+    #: The memory budget of a store that is on the disk for lack of memory; None for any other store.
+    memory_budget_bytes: int | None = None
 
 
 class NodeCondition(Message, frozen=True, tag=253):

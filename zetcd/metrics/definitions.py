@@ -185,6 +185,8 @@ _TABLE: Final = (
     _gauge("zetcd_certificate_info", "A certificate in use; 16 per file at most.", "listener", "file", "sha256"),
     _gauge("zetcd_encryption_members_without_key", "Members whose missing key keeps the log unencrypted."),
     _gauge("zetcd_apply_long_entry_seconds", "Time for which apply has been executing the current long entry."),
+    _gauge("zetcd_store_in_memory", "1 if the store is in memory, 0 if it is on the disk."),
+    _gauge("zetcd_store_memory_budget_bytes", "Size up to which the store may stay in memory."),
     _gauge("zetcd_store_live_bytes", "Room that live keys take, while the store is nearly full or grows fast."),
     _gauge("zetcd_members_compared_time_seconds", "When all members were last compared and found equal, since 1970."),
     _gauge("zetcd_store_full_seconds", "Time until the store reaches its quota, if that is within hours."),

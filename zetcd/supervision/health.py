@@ -32,6 +32,8 @@ _ALARMS: Final = "etcd_debugging_server_alarms"
 _STORE: Final = "etcd_mvcc_db_total_size_in_use_in_bytes"
 _FSYNC: Final = "etcd_disk_wal_fsync_duration_seconds"
 _CERTIFICATES: Final = "zetcd_certificate_expiry_time_seconds"
+_IN_MEMORY: Final = "zetcd_store_in_memory"
+_BUDGET: Final = "zetcd_store_memory_budget_bytes"
 _LONG_ENTRY: Final = "zetcd_apply_long_entry_seconds"
 _WITHOUT_KEY: Final = "zetcd_encryption_members_without_key"
 _LIVE: Final = "zetcd_store_live_bytes"
@@ -64,6 +66,7 @@ class NodeHealth:
         self._restarts: dict[str, Recent] = {}
         self._disarm = AutoDisarm() if config.auto_disarm_nospace else None
         kept = parse_retention(config.auto_compaction_mode, config.auto_compaction_retention)
+        self._wants_memory = bool(config.memory_dir) and config.apply.store_location != "disk"
         self._compacts = bool(kept)
         self._gateway_failures = GatewayFailures()
         self._write_failures: tuple[WriteFailure, ...] = ()
@@ -139,9 +142,10 @@ class NodeHealth:
         return assess(view, wall_seconds)
 
     def _space(self, samples: Iterable[Figure]) -> StoreSpace:
-        names = (_LIVE, _FULL, _GROWTH)
+        names = (_IN_MEMORY, _BUDGET, _LIVE, _FULL, _GROWTH)
         found = {(each.name, *each.labels): each.value for each in samples if each.name in names}
         live, full = found.get((_LIVE,)), found.get((_FULL,))
+        lacks_memory = self._wants_memory and found.get((_IN_MEMORY,)) == 0
         return StoreSpace(
             None if live is None else int(live),
             None if full is None else int(full),
@@ -149,6 +153,7 @@ class NodeHealth:
             int(3600 * found.get((_GROWTH, "history"), 0)),
             compacts=self._compacts,
             disarms=self._disarm is not None,
+            memory_budget_bytes=int(found[_BUDGET,]) if lacks_memory else None,
         )
 
     def _condition(

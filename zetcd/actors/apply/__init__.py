@@ -8,6 +8,7 @@ How it works
     `long_entry` follows an entry that takes many slices, and `entry_mark` remembers the one that apply has died of.
     `background_work` compacts and defragments; `pace` cuts such tasks into slices, so that no batch waits for long.
     `store_encryption` encrypts the store with another key, and `store_conversion` gives it the cluster's format.
+    `store_moves` keeps a store in memory within its budget.
     `metrics` has what apply measures; `log_lines` logs alarms and changes of users.
 
 Not implemented

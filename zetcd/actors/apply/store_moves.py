@@ -13,6 +13,8 @@ import structlog
 
 from zetcd.actors.apply.answers import Answers
 from zetcd.actors.apply.background_work import BackgroundWork, Store
+from zetcd.messages.node import Figure
+from zetcd.metrics import sample
 from zetcd.runtime.lmdb.defragmentation import DefragmentableStore
 from zetcd.runtime.lmdb.placement import MemoryPlacement
 
@@ -27,6 +29,21 @@ def moves_of(store: Store, background: BackgroundWork, answers: Answers) -> Stor
     if isinstance(store, DefragmentableStore) and isinstance(store.placement, MemoryPlacement):
         return StoreMoves(store, store.placement, background, lambda: answers.defragmented(""))
     return None
+
+
+def memory_samples(moves: StoreMoves | None) -> tuple[Figure, ...]:
+    """Return the place and the budget of a store, for /metrics."""
+    budget = 0 if moves is None else moves.budget.soft_bytes
+    return (
+        sample("zetcd_store_in_memory", moves is not None and moves.is_in_memory),
+        sample("zetcd_store_memory_budget_bytes", _rounded(budget)),
+    )
+
+
+def _rounded(size: int) -> int:
+    """Keep the five highest bits: free memory changes all the time, and each change would cost a report."""
+    shift = max(0, size.bit_length() - 5)
+    return size >> shift << shift
 
 
 class StoreMoves:
