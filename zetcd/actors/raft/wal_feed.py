@@ -9,9 +9,9 @@ from __future__ import annotations
 from collections import deque
 
 from zetcd.actors.actor import WAL
-from zetcd.messages.codec import encode
 from zetcd.messages.raft import StorageAppendResp
 from zetcd.messages.storage import StorageAppend
+from zetcd.raft.log_tail import entries_bytes
 from zetcd.runtime.mailbox import Mailbox
 
 
@@ -40,9 +40,9 @@ class WalFeed:
     def _send_waiting(self) -> None:
         while self._waiting and self._bytes_total < self._bytes_max:
             append = self._waiting.popleft()
-            body = encode(append)
-            is_sent = self._mailbox.send_encoded(WAL, body)
+            is_sent = self._mailbox.send(WAL, append)
             assert is_sent, "wal does not take what must become durable"
             if type(append.responses[0]) is StorageAppendResp:
-                self._sizes.append(len(body))
-                self._bytes_total += len(body)
+                size = entries_bytes(append.entries)
+                self._sizes.append(size)
+                self._bytes_total += size
