@@ -15,9 +15,12 @@ from pathlib import Path
 from typing import Final
 
 #: The commit of each release.
-RELEASES: Final = {"0.1.0": "0a9f755", "0.2.0": "0011828", "0.3.0": "09eadafa"}
-#: The one to which a cluster can be prepared to go back.
+RELEASES: Final = {"0.1.0": "0a9f755", "0.2.0": "0011828", "0.3.0": "09eadafa", "0.4.0": "0b99ca0e"}
 PREVIOUS_RELEASE: Final = list(RELEASES)[-1]
+#: The releases that refuse the formats of today.
+OLDER_FORMATS: Final = ("0.1.0", "0.2.0", "0.3.0")
+#: The release for which ``downgrade enable`` prepares a cluster.
+DOWNGRADE_TARGET: Final = OLDER_FORMATS[-1]
 #: That of the first release.
 REVISION: Final = RELEASES["0.1.0"]
 FOLDER: Final = Path(__file__).parents[1] / "testdata" / "released"
@@ -26,6 +29,7 @@ RECORDED: Final = {
     "0.1.0": ("session", "directories", "restored", "surface"),
     "0.2.0": ("session", "directories", "features", "surface"),
     "0.3.0": ("session", "directories", "features", "surface", "operator_record"),
+    "0.4.0": ("session", "directories", "features", "surface", "operator_record"),
 }
 
 

@@ -16,7 +16,7 @@ import pytest
 
 from tests.compatibility import released
 from tests.compatibility.features import write_fenced
-from tests.compatibility.record import PREVIOUS_RELEASE, RELEASES
+from tests.compatibility.record import DOWNGRADE_TARGET, OLDER_FORMATS, PREVIOUS_RELEASE
 from tests.integration.cluster import Cluster, Node, assert_same_history, client_of, wait_until
 from tests.integration.test_membership import new_node, write_joining_config
 from zetcd.client import Client
@@ -63,7 +63,7 @@ def downgrade(node: Node, *arguments: str, endpoint: str = "") -> tuple[int, str
 
 
 def prepare(node: Node, endpoint: str = "") -> None:
-    code, said = downgrade(node, "enable", PREVIOUS_RELEASE, endpoint=endpoint)
+    code, said = downgrade(node, "enable", DOWNGRADE_TARGET, endpoint=endpoint)
     assert code == 0, said
     assert "are ready for the downgrade" in said
 
@@ -177,34 +177,59 @@ def test_a_prepared_cluster_goes_back_under_a_writer_and_forward_again(tmp_path:
         with writing(cluster) as acknowledged:
             with archiving(first, archive):
                 assert third.stop() == 0
-                assert_refused(third, PREVIOUS_RELEASE, LOG_REFUSED, STORE_REFUSED)
-                code, said = downgrade(first, "enable", PREVIOUS_RELEASE, "--wait", "1s")
+                assert_refused(third, DOWNGRADE_TARGET, LOG_REFUSED, STORE_REFUSED)
+                code, said = downgrade(first, "enable", DOWNGRADE_TARGET, "--wait", "1s")
                 assert code == 1
                 assert f"{third.name} does not answer" in said
                 restart(third)
                 prepare(second)
-            restart(first, PREVIOUS_RELEASE)
+            restart(first, DOWNGRADE_TARGET)
             code, said = downgrade(second, "cancel")
             assert code == 1
             assert f"first upgrade {first.name}" in said
             # As after a loss of power, and as a new member.
-            restart(second, PREVIOUS_RELEASE, loses_store=True)
+            restart(second, DOWNGRADE_TARGET, loses_store=True)
             assert third.stop() == 0
             shutil.rmtree(third.data_dir)
-            restart(third, PREVIOUS_RELEASE)
+            restart(third, DOWNGRADE_TARGET)
             archived = set(acknowledged)
             wait_until(lambda: len(acknowledged) > len(archived) + 1, "the previous release writes")
-            archive_once(first, archive, PREVIOUS_RELEASE)
+            archive_once(first, archive, DOWNGRADE_TARGET)
             for node in cluster.nodes:
                 restart(node)
         for node in cluster.nodes:
             wait_upgraded(node)
             assert keys_of(node) >= set(acknowledged)
         assert_same_history(cluster)
-    restored, code, said = restore(archive, tmp_path / "restored", PREVIOUS_RELEASE)
+    restored, code, said = restore(archive, tmp_path / "restored", DOWNGRADE_TARGET)
     assert code == 0, said
     with restored:
         assert keys_of(restored.nodes[0]) >= archived
+
+
+def test_the_previous_release_takes_data_and_archive_without_preparation(tmp_path: Path) -> None:
+    archive = tmp_path / "archive"
+    with Cluster(tmp_path, 1, SETTINGS) as cluster:
+        (node,) = cluster.nodes
+        wait_upgraded(node)
+        code, said = downgrade(node, "enable", PREVIOUS_RELEASE)
+        assert (code, said.partition(":")[0]) == (0, "Nothing to prepare")
+        written = set()
+        # Each release must notice that the other one has written since it last ran.
+        for end in (node.stop, node.kill):
+            for release in (PREVIOUS_RELEASE, ""):
+                key = b"key/%d" % len(written)
+                with client_of(cluster) as client:
+                    client.put(key, b"")
+                written.add(key)
+                end()
+                restart(node, release)
+                assert keys_of(node) == written
+        archive_once(node, archive)
+        assert node.stop() == 0
+    for command in (("check", node.config_path), ("backup", "verify", archive)):
+        code, said = run("zetcd", *command, release=PREVIOUS_RELEASE)
+        assert code == 0, said
 
 
 def test_no_release_executes_a_fenced_write(tmp_path: Path) -> None:
@@ -220,7 +245,7 @@ def test_no_release_executes_a_fenced_write(tmp_path: Path) -> None:
                 client.put(b"kept", large)
         archive_once(node, archive)
         assert_not_restored(archive, "0.2.0", "cannot be decoded")
-        assert_not_restored(archive, PREVIOUS_RELEASE, "needs zetcd 0.4.0 or later")
+        assert_not_restored(archive, DOWNGRADE_TARGET, "needs zetcd 0.4.0 or later")
 
         joining = new_node(cluster, "joining")
         joining.environment = released.environment_of("0.2.0")
@@ -235,7 +260,7 @@ def test_no_release_executes_a_fenced_write(tmp_path: Path) -> None:
             client.member_remove(added.member.id)
 
         assert node.stop() == 0
-        for release in RELEASES:
+        for release in OLDER_FORMATS:
             # Without its store, as after a loss of power, only the log can refuse.
             shutil.rmtree(node.data_dir / "db", ignore_errors=True)
             assert_refused(node, release, LOG_REFUSED)
@@ -248,13 +273,13 @@ def test_no_release_executes_a_fenced_write(tmp_path: Path) -> None:
         for release in ("0.1.0", "0.2.0"):
             assert_refused(node, release, STORE_REFUSED, "log format version 2 is not supported")
             shutil.rmtree(node.data_dir / "db", ignore_errors=True)
-        restart(node, PREVIOUS_RELEASE)
+        restart(node, DOWNGRADE_TARGET)
         assert keys_of(node) == {b"kept"}
         with client_of(cluster) as client:
             assert client.get(b"kept").kvs[0].value == large
-        archive_once(node, archive, PREVIOUS_RELEASE)
+        archive_once(node, archive, DOWNGRADE_TARGET)
         assert node.stop() == 0
-        code, said = run("zetcd", "check", node.config_path, release=PREVIOUS_RELEASE)
+        code, said = run("zetcd", "check", node.config_path, release=DOWNGRADE_TARGET)
         assert code == 0, said
         restart(node)
         wait_upgraded(node)
@@ -279,4 +304,4 @@ def test_a_downgrade_outlives_a_restart_until_it_is_cancelled(tmp_path: Path) ->
         assert downgrade(node, "cancel")[0] == 0
         wait_upgraded(node)
         assert node.stop() == 0
-        assert_refused(node, PREVIOUS_RELEASE, LOG_REFUSED, STORE_REFUSED)
+        assert_refused(node, DOWNGRADE_TARGET, LOG_REFUSED, STORE_REFUSED)

@@ -19,7 +19,7 @@ from tests.compatibility.features import (
     logged_in,
     run,
 )
-from tests.compatibility.record import recorded
+from tests.compatibility.record import OLDER_FORMATS, recorded
 from tests.integration.cluster import Cluster, Node, wait_until
 from zetcd.errors import LimitReached, PermissionDenied
 
@@ -59,6 +59,8 @@ def archive_options(directory: Path, monkeypatch: pytest.MonkeyPatch) -> list[st
         ("0.3.0", "users", "killed"),
         ("0.3.0", "encrypted", "stopped"),
         ("0.3.0", "encrypted", "killed"),
+        ("0.4.0", "users", "killed"),
+        ("0.4.0", "encrypted", "stopped"),
     ],
 )
 def test_a_member_opens_whole_and_its_rules_hold(
@@ -76,7 +78,7 @@ def test_a_member_opens_whole_and_its_rules_hold(
     run("zetcd", "check", "--from", "oldest", node.config_path)
 
 
-@pytest.mark.parametrize("release", ["0.2.0", "0.3.0"])
+@pytest.mark.parametrize("release", ["0.2.0", "0.3.0", "0.4.0"])
 @pytest.mark.parametrize("kind", ["users", "encrypted"])
 def test_an_archive_is_restored_whole(
     release: str, kind: str, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
@@ -92,11 +94,13 @@ def test_an_archive_is_restored_whole(
     options += ["--initial-cluster", f"{node.name}={node.peer_url}"]
     options += ["--initial-advertise-peer-urls", node.peer_url]
     run("zetcd", "backup", "restore", "--from", directory / ARCHIVE, *options)
+    # Since 0.4.0, HashKV leaves out history, but not for revisions from before a restore (`zetcd.mvcc.hash`).
+    differs = dict.fromkeys(["members"] if release in OLDER_FORMATS else ["members", "hashes"])
     with started(cluster):
-        assert everything_of(node, release) | {"members": []} == expected | {"members": []}
+        assert everything_of(node, release) | differs == expected | differs
 
 
-@pytest.mark.parametrize("release", ["0.2.0", "0.3.0"])
+@pytest.mark.parametrize("release", ["0.2.0", "0.3.0", "0.4.0"])
 def test_an_archive_is_continued_after_the_upgrade(release: str, tmp_path: Path) -> None:
     expected = unpack(recorded(release, "features"), "users-stopped", tmp_path)
     archive = tmp_path / "users-stopped" / ARCHIVE

@@ -5,6 +5,7 @@ from __future__ import annotations
 import json
 
 import msgspec
+import pytest
 
 from tests.compatibility.operator_record import RECORD
 from tests.compatibility.record import recorded
@@ -14,8 +15,11 @@ from zetcd.operator.effects import facts
 from zetcd.operator.world import World
 
 
-def test_the_record_of_a_released_operator_is_read_whole_and_moved_to_the_status() -> None:
-    released = json.loads(recorded("0.3.0", "operator_record").read_text())
+@pytest.mark.parametrize("release", ["0.3.0", "0.4.0"])
+def test_the_record_of_a_released_operator_is_read_whole_and_moved_to_the_status(
+    release: str,
+) -> None:
+    released = json.loads(recorded(release, "operator_record").read_text())
     annotations = {"zetcd.dev/record": released["annotation"]}
     record = facts.annotated_record_of({"metadata": {"uid": "uid", "annotations": annotations}})
     assert record == RECORD

@@ -8,7 +8,7 @@ from typing import Final
 import pytest
 
 from tests.compatibility import released
-from tests.compatibility.record import PREVIOUS_RELEASE, RELEASES
+from tests.compatibility.record import DOWNGRADE_TARGET, PREVIOUS_RELEASE, RELEASES
 from tests.robustness.arena import ArenaNode, ArenaSetting
 from tests.robustness.faults.fault import Stage
 from tests.robustness.faults.snapshots import NeedsSnapshot, events
@@ -42,7 +42,7 @@ class RollingUpgrade(NeedsSnapshot):
     def inject(self, stage: Stage) -> None:
         """Upgrade each member; the second one comes back as it was first, to a leader of today's version.
 
-        Before the last one is upgraded, going back to the previous release needs no preparation.
+        Going back needs no preparation before the last member is upgraded, or if the formats are the same.
         """
         first, second = stage.arena.arena_followers()
         third = stage.arena.arena_leader()
@@ -50,8 +50,10 @@ class RollingUpgrade(NeedsSnapshot):
         stage.arena.move_leader(first)
         self._catch_up(stage, second, [])
         steps = [(second, TODAY), (third, TODAY)]
-        if self._release == PREVIOUS_RELEASE:
+        if self._release == DOWNGRADE_TARGET:
             steps = [(first, []), (first, TODAY), *steps]
+        elif self._release == PREVIOUS_RELEASE:
+            steps += [(first, []), (second, []), (third, [])]
         for node, prefix in steps:
             stage.expect(node.stop() == 0, f"{node.name} did not stop cleanly")
             node.prefix = prefix

@@ -34,8 +34,8 @@ EXEMPT: Final = {
 
 _WELCOME: Final = "5a0102"
 _SESSION_ID_AT: Final = 6
-#: Sizes of files may differ in answers that are otherwise as they were.
-_SIZE_FIELDS: Final = frozenset({"totalSize"})
+#: Sizes of files and times of day may differ in answers that are otherwise as they were.
+_VARYING_FIELDS: Final = frozenset({"totalSize", "earliest", "latest"})
 
 
 def differences(old: Any, new: Any, place: str) -> Iterator[str]:
@@ -45,7 +45,7 @@ def differences(old: Any, new: Any, place: str) -> Iterator[str]:
             yield f"{place}: {new!r} is no {old['any']}"
     elif isinstance(old, dict) and isinstance(new, dict):
         for key, value in old.items():
-            if key in _SIZE_FIELDS and key in new:
+            if key in _VARYING_FIELDS and key in new and not isinstance(value, dict):
                 yield from differences({"any": type(value).__name__}, new[key], f"{place}.{key}")
             elif key in new:
                 yield from differences(value, new[key], f"{place}.{key}")

@@ -7,7 +7,7 @@ from pathlib import Path
 from typing import Final, NamedTuple
 
 from tests.compatibility import released
-from tests.compatibility.record import PREVIOUS_RELEASE, RELEASES
+from tests.compatibility.record import DOWNGRADE_TARGET, RELEASES
 from tests.integration.cluster import Node
 from tests.lifecycle.checks import check_archive, check_members, check_verdict
 from tests.lifecycle.record import Writers
@@ -143,9 +143,9 @@ def rotate_keys(world: World, _writers: Writers) -> None:
 
 def roll_back(world: World, writers: Writers) -> None:
     """Prepare it, and put the previous release on some members, or on all."""
-    prepare = (world.members, "downgrade", "enable", PREVIOUS_RELEASE, "--wait", "5s")
+    prepare = (world.members, "downgrade", "enable", DOWNGRADE_TARGET, "--wait", "5s")
     world.wait(lambda: "are ready" in world.zetcdctl(*prepare), "the downgrade is ready")
-    environment = released.environment_of(PREVIOUS_RELEASE)
+    environment = released.environment_of(DOWNGRADE_TARGET)
     for member in world.rng.sample(world.members, world.rng.randint(1, len(world.members))):
         member.environment = environment
         world.restart(member)
@@ -263,7 +263,7 @@ STEPS: Final = {
     "rotate_keys": Step(rotate_keys),
     "roll_back": Step(
         roll_back,
-        lambda world: _is_upgraded(world) and released.is_in_history(RELEASES[PREVIOUS_RELEASE]),
+        lambda world: _is_upgraded(world) and released.is_in_history(RELEASES[DOWNGRADE_TARGET]),
     ),
     "upgrade": Step(upgrade, lambda world: world.is_mixed),
     "lose_disk": Step(lose_disk, _is_upgraded),

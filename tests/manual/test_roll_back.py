@@ -47,8 +47,6 @@ def found_with_the_released_version(members: dict[str, Machine], directory: Path
     send_wheel(members, directory / "sources", directory / "wheel")
     for machine in members.values():
         machine.copy(ROOT / "deploy", f"{HOME}/deploy")
-        # As "Roll back" says, the released version refuses this setting.
-        machine.run(f"sed -i /^auto-disarm-nospace/d {HOME}/deploy/config.toml")
     _, install = CHAPTERS["Install"]
     start, name_endpoints, _ = CHAPTERS["Start"]
     make_key, use_key = CHAPTERS["Encrypted disks"]
@@ -90,8 +88,8 @@ def test_an_upgraded_cluster_goes_back_with_all_its_keys(
     first.run("zetcdctl put /2 upgraded")
     assert_serving(members, __version__, ["founded", "upgraded"])
 
-    prepare, go_back = ROLL_BACK
-    type_block(members, prepare)
+    # The previous release has the same formats, so it needs no preparation.
+    _, go_back = ROLL_BACK
     first.run(go_back.script)
     first.run("zetcdctl put /3 mixed")
     second.run(go_back.script)
