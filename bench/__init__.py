@@ -30,6 +30,7 @@ Other programs
 Files
     scenarios, sweep     what `__main__` runs beside sessions: background workloads, and disks of every speed
     summary, histogram   medians of rounds, and percentiles
+    memory               what a member holds, including files on a tmpfs
     floor                what sockets and disk alone cost one caller
     guard, machine       one benchmark at a time, and what it ran on
 

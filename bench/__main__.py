@@ -17,7 +17,7 @@ from bench.report.publishing import publish
 from bench.results import Session, from_json
 from bench.scenarios import SCENARIOS, Size, run_scenarios
 from bench.session import ETCD, NATIVE, ZETCD, Options, new_session, run_rounds
-from bench.sweep import DELAYS_MS, PUBLISHED_WHO, WHO, SweepPlan, run_sweep
+from bench.sweep import command as sweep_command
 from bench.workloads import WORKLOADS, chosen
 
 #: Ignored by git; `publish` copies what stays to bench/results.
@@ -25,7 +25,7 @@ RESULTS_DIR = ROOT / "bench-results"
 #: What the short selection may take on two cores, the report included.
 _SHORT_MINUTES = 9.0
 _SHORT_SECONDS = 2.5
-_SWEEP_SECONDS = 2.0
+_SWEEP_SECONDS = 10.0
 _CURVE_SECONDS = 1.5
 _REPEATS = 5
 
@@ -92,9 +92,7 @@ def _curve(arguments: argparse.Namespace) -> int:
 
 
 def _sweep(arguments: argparse.Namespace) -> int:
-    delays = tuple(int(each) for each in arguments.delays.split(","))
-    plan = SweepPlan(delays, tuple(arguments.who.split(",")), arguments.clients, arguments.rate)
-    return _measure(arguments, "sweep", lambda session, options: run_sweep(session, plan, options))
+    return _measure(arguments, "sweep", sweep_command.work_of(arguments))
 
 
 def _scenarios(arguments: argparse.Namespace) -> int:
@@ -164,17 +162,10 @@ def parser() -> argparse.ArgumentParser:
             default=_REPEATS,
             help="measure this many disturbed rounds once more, if there is time",
         )
-    sweep = commands.add_parser("sweep", help="disks with up to a second of delay")
+    sweep = commands.add_parser("sweep", help="slow and stalled block devices")
     _common(sweep, rounds=3, seconds=_SWEEP_SECONDS, minutes=0.0)
-    sweep.add_argument("--delays", default=",".join(map(str, DELAYS_MS)), help="ms, by comma")
-    sweep.add_argument(
-        "--who",
-        default=",".join(PUBLISHED_WHO),
-        help=f"whose disks are slow, by comma: {', '.join(WHO)}",
-    )
-    sweep.add_argument("--clients", type=int, default=100)
-    sweep.add_argument("--rate", type=float, default=100.0, help="puts per second of the open loop")
-    sweep.set_defaults(run=_sweep, warmup=0.5)
+    sweep_command.add_arguments(sweep)
+    sweep.set_defaults(run=_sweep)
     scenarios = commands.add_parser("scenarios", help="large keyspace, snapshot catch-up")
     _common(scenarios, rounds=1, seconds=10.0, minutes=0.0)
     scenarios.add_argument("names", nargs="*", metavar="SCENARIO")

@@ -20,6 +20,8 @@ from pathlib import Path
 
 import psutil
 
+from zetcd.runtime.lmdb.memory_directory import remove_orphans
+
 ROOT = Path(__file__).parents[1]
 #: Ignored by git.
 RUNS_DIR = ROOT / ".bench-runs"
@@ -61,7 +63,8 @@ class Directory:
             file.write(f"{pid} {psutil.Process(pid).create_time()}\n")
 
     def remove(self) -> None:
-        """Remove it with everything in it."""
+        """Remove it with everything in it, and the stores that its members have left in memory."""
+        remove_orphans(abandoned=self.path.resolve())
         shutil.rmtree(self.path, ignore_errors=True)
 
 
@@ -103,6 +106,7 @@ def clean(parent: Path = RUNS_DIR) -> list[Leftover]:
                 with contextlib.suppress(psutil.NoSuchProcess):
                     process.kill()
             psutil.wait_procs(processes, timeout=_END_SECONDS_MAX)
+            remove_orphans(abandoned=each.path.resolve())
             shutil.rmtree(each.path, ignore_errors=True)
         return found
 

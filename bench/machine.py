@@ -6,7 +6,6 @@ import os
 import platform
 import shutil
 import subprocess
-from importlib.metadata import version
 from pathlib import Path
 
 import psutil
@@ -14,6 +13,7 @@ import zmq
 
 from bench.guard import ROOT
 from bench.peers.build import BuildUnavailable, go_version
+from zetcd import __version__
 from zetcd.compiled import kind_of_modules
 
 
@@ -34,7 +34,7 @@ def machine_facts(directory: Path) -> dict[str, str]:
 def versions() -> dict[str, str]:
     """Return what was measured and with what."""
     return {
-        "zetcd": f"{version('zetcd')} {_revision()} {kind_of_modules()}",
+        "zetcd": f"{__version__} {_revision()} {kind_of_modules()}",
         "Python": f"{platform.python_implementation()} {platform.python_version()}",
         "libzmq": zmq.zmq_version(),
         "etcd": _pinned("bench/peers/etcd/go.mod", "go.etcd.io/etcd/server/v3"),

@@ -7,6 +7,7 @@ from typing import Any, NamedTuple
 import msgspec
 
 from bench.histogram import Buckets
+from bench.sweep.cases import Case
 
 
 class Report(msgspec.Struct, frozen=True):
@@ -37,15 +38,6 @@ class Report(msgspec.Struct, frozen=True):
     def failed(self) -> int:
         """Return how many operations failed."""
         return sum(self.errors.values())
-
-    @property
-    def longest_stall_seconds(self) -> float:
-        """Return the longest time in which no operation was answered."""
-        longest = current = 0
-        for answered in self.timeline[:-1]:
-            current = 0 if answered else current + 1
-            longest = max(longest, current)
-        return longest / 10
 
 
 class Noise(msgspec.Struct, frozen=True):
@@ -98,45 +90,76 @@ class Measurement(msgspec.Struct, frozen=True):
     disturbances: tuple[str, ...] = ()
 
 
+class Calls(msgspec.Struct, frozen=True):
+    """The independent calls of one case of the sweep."""
+
+    count: int
+    #: Percentiles by name, such as ``put p99``; None if there was no such call.
+    latency_ms: dict[str, float | None]
+    #: Failures of each client that knows one member, and last of the client that knows all.
+    failed: tuple[int, ...]
+    #: Failures of that last client after it had time to move.
+    failed_late: int
+    failed_gets: int
+    errors: dict[str, int]
+
+
+class Second(NamedTuple):
+    """The calls that were due in one second, counted from the start of a fault."""
+
+    at: int
+    calls: int
+    failed: int
+    p99_ms: float
+
+
+class Memory(NamedTuple):
+    """The memory of one member."""
+
+    anonymous_bytes: int = 0
+    tmpfs_bytes: int = 0
+    #: Resident pages of mapped files on a disk, which the kernel can reclaim.
+    mapped_bytes: int = 0
+
+
+class SweepSetup(NamedTuple):
+    """The disks and the load of a sweep."""
+
+    #: Empty if only syncs were delayed.
+    file_system: str = ""
+    keys: int = 0
+    rate: float = 0.0
+    clients: int = 0
+
+
 class SweepPoint(msgspec.Struct, frozen=True):
-    """One system with disks so slow."""
+    """One system in one case."""
 
     system: str
-    #: Whose disk: ``leader``, ``follower`` or ``all``.
-    who: str
-    delay_ms: int
-    throughput: Report = Report()
-    latency: Report = Report()
-    #: How late heartbeats were, in ms, and how many etcd counted as not sent in time; None: not known.
-    tick_late_ms: float | None = None
-    heartbeats_late: int | None = None
-    #: Why there are no figures.
-    failure: str = ""
-    doubts: tuple[str, ...] = ()
+    case: Case
+    calls: Calls
+    #: What the load saw of terms, leases and watches.
+    observed: dict[str, float] = {}
+    #: How many members ended by themselves.
+    exits: int = 0
+    #: The memory of member 0 at the end of the fault, and the requests that its disk served.
+    memory: Memory = Memory()
+    requests_per_second: float = 0.0
+    timeline: tuple[Second, ...] = ()
+    #: The throughput of closed loops; None if the case has none.
+    puts_per_second: float | None = None
+    #: How long a member took to stop, and to start.
+    restart_seconds: tuple[float, float] | None = None
 
     @property
     def elections(self) -> int:
         """Return by how much the term grew while the load ran."""
-        return int(
-            sum(each.figures.get("elections", 0) for each in (self.throughput, self.latency))
-        )
-
-    @property
-    def leader_changes(self) -> int:
-        """Return how often another member led."""
-        reports = (self.throughput, self.latency)
-        return int(sum(each.figures.get("leader_changes", 0) for each in reports))
-
-    @property
-    def failed(self) -> int:
-        """Return how many requests failed."""
-        return self.throughput.failed + self.latency.failed
+        return int(self.observed.get("elections", 0))
 
     @property
     def leases_lost(self) -> int:
-        """Return how many leases ended that were being kept alive."""
-        reports = (self.throughput, self.latency)
-        return int(sum(each.figures.get("leases_lost", 0) for each in reports))
+        """Return how many leases their clients could not keep alive."""
+        return int(self.observed.get("leases_lost", 0))
 
 
 class CurvePoint(NamedTuple):
@@ -181,6 +204,7 @@ class Session(msgspec.Struct):
     measurements: list[Measurement] = []
     curve: list[CurvePoint] = []
     sweep: list[SweepPoint] = []
+    sweep_setup: SweepSetup = SweepSetup()
     scenarios: list[ScenarioRun] = []
     #: What did not go as planned.
     notes: list[str] = []

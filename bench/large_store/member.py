@@ -15,8 +15,10 @@ from typing import Final, NamedTuple
 
 import psutil
 
+from bench.memory import memory_of
 from zetcd.client import Client
 from zetcd.errors import ZetcdError
+from zetcd.runtime.lmdb.memory_directory import remove_orphans
 
 #: No step of a run takes longer.
 STEP_SECONDS_MAX: Final = 7_200.0
@@ -37,15 +39,6 @@ def _free_urls() -> list[str]:
     with ExitStack() as stack:
         sockets = [stack.enter_context(socket.create_server(("127.0.0.1", 0))) for _ in range(2)]
         return [f"http://127.0.0.1:{each.getsockname()[1]}" for each in sockets]
-
-
-def _anonymous_bytes(process: psutil.Process) -> int:
-    """Return its memory apart from files; a page that processes share counts once in all."""
-    with suppress(OSError):
-        for line in Path(f"/proc/{process.pid}/smaps_rollup").read_text().splitlines():
-            if line.startswith("Pss_Anon:"):
-                return 1024 * int(line.split()[1])
-    return 0
 
 
 class Member:
@@ -100,7 +93,7 @@ class Member:
         raise RuntimeError(f"{self.name} does not serve:\n{self._log.read_text()[-2000:]}")
 
     def kill(self) -> None:
-        """End all its processes at once."""
+        """End all its processes at once, and drop a store in memory, as a crash of the machine does."""
         if self._process is not None:
             processes = self._sample()
             with suppress(ProcessLookupError):
@@ -108,6 +101,7 @@ class Member:
             self._process.wait()
             self._process = None
             psutil.wait_procs(processes, timeout=5)
+            remove_orphans(abandoned=self.data_dir.resolve())
 
     def cpu_seconds(self) -> float:
         """Return what all its processes have used so far, those that have ended included."""
@@ -126,9 +120,10 @@ class Member:
     def _keep_sampling(self, process: subprocess.Popen[bytes]) -> None:
         measure_at = 0.0
         while self._process is process:
-            processes = self._sample()
+            self._sample()
             if time.monotonic() >= measure_at:
-                memory = sum(map(_anonymous_bytes, processes))
+                used = memory_of(process.pid)
+                memory = used.anonymous_bytes + used.tmpfs_bytes
                 self.memory_bytes_max = max(self.memory_bytes_max, memory)
                 measure_at = time.monotonic() + _MEMORY_SECONDS
             self.file_bytes_max = max(self.file_bytes_max, self.file_bytes())

@@ -11,18 +11,23 @@ from pathlib import Path
 from typing import TYPE_CHECKING
 
 from bench.curve import LIMIT_MS, SETUPS
-from bench.histogram import Histogram
 from bench.report.curve import KINDS, SYSTEMS, compare, curves_of, figure_at
 from bench.report.tables import NAMES
 from bench.results import CurvePoint, Session, SweepPoint
 from bench.summary import Line, lines_of
+from bench.sweep.calls import DEADLINE_SECONDS
 
 if TYPE_CHECKING:
     from matplotlib.axes import Axes
     from matplotlib.figure import Figure
 
 COLOURS = {"etcd": "#419eda", "zetcd": "#d1495b", "zetcd-native": "#edae49"}
-_WHO = {"leader": "the leader's disk", "follower": "one follower's disk", "all": "all disks"}
+_WHO = {
+    "leader": "the leader's disk",
+    "follower": "one follower's disk",
+    "two": "two disks",
+    "all": "all disks",
+}
 _DPI = 120
 
 
@@ -58,8 +63,11 @@ def write_plots(session: Session, directory: Path) -> dict[str, Path]:
         )
     if curves_of(session.curve):
         drawn["Latency against load"] = ("curve", _latency_curves(session.curve))
-    if session.sweep:
-        drawn["Slow disks"] = ("slow-disk", _sweep(session.sweep))
+    if any(point.case.fault == "ms" for point in session.sweep):
+        drawn["Slow disks"] = ("slow-disk", _sweep(session))
+    if stalled := [point for point in session.sweep if point.timeline]:
+        first = [point for point in stalled if point.case == stalled[0].case]
+        drawn["A stall"] = ("stall", _stall(first))
     return {title: _write(figure, directory / name) for title, (name, figure) in drawn.items()}
 
 
@@ -130,32 +138,35 @@ def _latency_curve(axes: Axes, points: Sequence[CurvePoint]) -> None:
     axes.grid(alpha=0.3)
 
 
-def _sweep(points: Sequence[SweepPoint]) -> Figure:
-    """Draw throughput, latency and elections against the delay, a column for each set of slow disks."""
+def _sweep(session: Session) -> Figure:
+    """Draw throughput, latency and failures against the delay, a column for each set of slow disks."""
     from matplotlib.figure import Figure  # noqa: PLC0415
 
-    columns = [who for who in _WHO if any(point.who == who for point in points)]
-    figure = Figure(figsize=(3.6 * len(columns) + 1, 7), layout="constrained")
-    grid = figure.subplots(3, len(columns), sharex=True, sharey="row", squeeze=False)
-    delays = sorted({point.delay_ms for point in points})
+    systems = {point.system for point in session.sweep if point.case.fault == "ms"}
+    points = [each for each in session.sweep if each.case.is_delay and each.system in systems]
+    columns = [who for who in _WHO if any(point.case.who == who for point in points)]
+    figure = Figure(figsize=(3.6 * len(columns) + 1, 8), layout="constrained")
     rows: tuple[tuple[str, str, Callable[[SweepPoint], float | None]], ...] = (
-        ("puts per second", "symlog", lambda point: point.throughput.rate),
-        ("p99 latency, ms", "log", _p99),
-        ("elections", "linear", lambda point: point.elections),
+        (f"puts/s of {session.sweep_setup.clients} clients", "linear", lambda p: p.puts_per_second),
+        ("median of puts, ms", "log", lambda point: point.calls.latency_ms["put p50"]),
+        ("p99 of all calls, ms", "log", lambda point: point.calls.latency_ms["p99"]),
+        ("failed calls, %", "linear", lambda p: 100 * sum(p.calls.failed) / max(1, p.calls.count)),
     )
+    grid = figure.subplots(len(rows), len(columns), sharex=True, sharey="row", squeeze=False)
+    delays = sorted({point.case.amount for point in points})
+    unit = "request to the device" if session.sweep_setup.file_system else "sync"
     for column, who in enumerate(columns):
         for row, (label, scale, value) in enumerate(rows):
             axes = grid[row][column]
-            _curves(axes, [point for point in points if point.who == who], delays, value)
-            axes.set_yscale(scale)
-            axes.set_ylabel(label if column == 0 else "")
-        most = max(point.elections for point in points)
-        grid[-1][column].set_yticks(range(0, most + 2, 1 + most // 5))
-        grid[-1][column].set_ylim(-0.1, most + 1.1)
+            _curves(axes, [point for point in points if point.case.who in (who, "")], delays, value)
+            axes.set(yscale=scale, ylabel=label if column == 0 else "")
+            axes.yaxis.set_major_formatter("{x:,g}")
+            axes.minorticks_off()
         grid[0][column].set_title(f"slow: {_WHO[who]}")
-        grid[-1][column].set_xlabel("ms added to each fdatasync")
-    if grid[0][0].get_legend_handles_labels()[0]:
-        grid[0][0].legend()
+        grid[-1][column].set_xlabel(f"ms added to each {unit}")
+    grid[0][0].set_ylim(bottom=0)
+    grid[-1][0].set_ylim(-3, 103)
+    grid[0][0].legend()
     return figure
 
 
@@ -165,20 +176,37 @@ def _curves(
     delays: Sequence[int],
     value: Callable[[SweepPoint], float | None],
 ) -> None:
-    for system, colour in COLOURS.items():
-        own = sorted((p for p in points if p.system == system), key=lambda p: p.delay_ms)
-        shown = [(delays.index(p.delay_ms), value(p)) for p in own if not p.failure]
-        known = [(x, y) for x, y in shown if y is not None]
-        if known:
-            xs, ys = [x for x, _ in known], [y for _, y in known]
-            axes.plot(xs, ys, "o-", color=colour, label=NAMES[system])
+    for system in dict.fromkeys(point.system for point in points):
+        own = sorted((p for p in points if p.system == system), key=lambda p: p.case.amount)
+        places = [delays.index(point.case.amount) for point in own]
+        axes.plot(places, list(map(value, own)), "o-", color=_colour(system), label=system)
     axes.set_xticks(range(len(delays)), [f"{delay:,}" for delay in delays])
     axes.grid(alpha=0.3)
 
 
-def _p99(point: SweepPoint) -> float | None:
-    """Return the p99 from however few requests: with disks this slow there are not many."""
-    if "all" not in point.latency.latencies:
-        return None
-    found = Histogram(point.latency.latencies["all"]).value_at(0.99)
-    return found / 1000 if found else None
+def _colour(system: str) -> str:
+    return COLOURS.get(system, "#edae49" if system.startswith("zetcd") else "grey")
+
+
+def _stall(points: Sequence[SweepPoint]) -> Figure:
+    """Draw the calls of each second before, during and after one outage."""
+    from matplotlib.figure import Figure  # noqa: PLC0415
+
+    case = points[0].case
+    figure = Figure(figsize=(9, 4.2), layout="constrained")
+    answered, latency = figure.subplots(2, sharex=True)
+    for point in points:
+        times = [each.at + 0.5 for each in point.timeline]
+        style = {"color": _colour(point.system), "label": point.system}
+        answered.plot(times, [100 - 100 * s.failed / s.calls for s in point.timeline], **style)
+        latency.plot(times, [each.p99_ms for each in point.timeline], **style)
+    for axes in (answered, latency):
+        axes.axvspan(0, case.seconds, color="grey", alpha=0.15, label=case.fault)
+        axes.grid(alpha=0.3)
+    title = f"A {case.fault} of {_WHO[case.who]} for {case.seconds:g} s; clients use all members"
+    answered.set(title=title, ylabel="successful calls, %", ylim=(-3, 105))
+    latency.set(yscale="log", ylabel="p99 latency, ms")
+    latency.set_xlabel(f"seconds; a failed call counts with its deadline of {DEADLINE_SECONDS:g} s")
+    latency.yaxis.set_major_formatter("{x:,.0f}")
+    answered.legend(loc="lower left")
+    return figure

@@ -10,28 +10,29 @@ from __future__ import annotations
 import shutil
 from collections import Counter
 from collections.abc import Sequence
-from itertools import takewhile
 from pathlib import Path
 
 import msgspec
 
 from bench.report.curve import curve_tables
-from bench.report.tables import NAMES, NOTHING, instrument_table, number, ratio
-from bench.results import Session, SweepPoint
+from bench.report.sweep import result_in_words, setup_in_words, sweep_tables
+from bench.report.tables import NOTHING, Table, instrument_table, number, ratio
+from bench.results import Session
 from bench.summary import Line, lines_of
 
 BEGIN = "<!-- bench: begin -->"
 END = "<!-- bench: end -->"
 SUMMARY = "summary.json"
 _PUBLISHED = "bench/results"
-#: The plot of a part, and its description.
+#: The part that draws each plot, its file and its description.
 _PLOTS = {
-    "curve": ("curve.svg", "Latency against offered load, for zetcd and etcd"),
-    "sweep": ("slow-disk.svg", "Throughput, latency and elections while disks become slow"),
+    "curve": ("curve", "curve.svg", "Latency against offered load, for zetcd and etcd"),
+    "sweep": ("sweep", "slow-disk.svg", "Throughput and latency while disks become slow"),
+    "stall": ("sweep", "stall.svg", "Successful calls and their latency while a disk stalls"),
 }
 #: Marks a line with a result that may be wrong.
 _DOUBTED = "\\*"
-_WHOSE = {"leader": "the leader's", "follower": "one follower's", "all": "every member's"}
+_LEFT_ALIGNED = ("set-up", "calls", "target", "case", "system")
 
 
 class Summary(msgspec.Struct, frozen=True):
@@ -44,6 +45,8 @@ class Summary(msgspec.Struct, frozen=True):
     sweep: list[str]
     instrument: list[str] = []
     curve: list[str] = []
+    #: The result of the sweep in words.
+    headline: str = ""
 
 
 def summary_of(session: Session) -> Summary:
@@ -52,20 +55,30 @@ def summary_of(session: Session) -> Summary:
     return Summary(
         made_with(session),
         workload_table(lines).splitlines() if lines else [],
-        sweep_tables(session.sweep).splitlines(),
+        _sweep(session).splitlines(),
         _instrument(session),
         _curve(session).splitlines(),
+        result_in_words(session),
     )
 
 
+def _markdown(table: Table) -> str:
+    rules = ["---" if each in _LEFT_ALIGNED else "--:" for each in table.columns]
+    rows = [f"| {' | '.join(row)} |" for row in (table.columns, rules, *table.rows)]
+    return "\n".join([f"{table.title}:", "", *rows])
+
+
+def _sweep(session: Session) -> str:
+    if not session.sweep:
+        return ""
+    notes = [f"Note: {note.splitlines()[0]}." for note in session.notes]
+    tables = map(_markdown, sweep_tables(session.sweep))
+    return "\n\n".join([setup_in_words(session), *tables, *notes])
+
+
 def _curve(session: Session) -> str:
-    points, blocks = session.curve, []
-    for table in curve_tables(points)[1:]:
-        rules = [
-            "---" if each in ("set-up", "calls", "target") else "--:" for each in table.columns
-        ]
-        rows = [f"| {' | '.join(row)} |" for row in (table.columns, rules, *table.rows)]
-        blocks += [f"{table.title}:", "\n".join(rows)]
+    points = session.curve
+    blocks = [_markdown(table) for table in curve_tables(points)[1:]]
     if disturbed := sum(each.is_disturbed for each in points):
         blocks.append(
             f"At {disturbed} of {len(points)} points, other programs or the host took a part of the machine; "
@@ -115,7 +128,7 @@ def publish(directory: Path, root: Path) -> list[Path]:
     written = []
     if directory.resolve() != (root / _PUBLISHED).resolve():
         written += [_keep(directory / name, root / _PUBLISHED / name) for name in names]
-        for name, (plot, _) in _PLOTS.items():
+        for name, plot, _ in _PLOTS.values():
             if name in names:
                 written += _keep_plot(directory / name / plot, root / "docs/images" / plot)
     for document, text in documents(root).items():
@@ -163,10 +176,10 @@ def replaced(text: str, figures: str, name: str) -> str:
 
 
 def _pictures(base: Path, folder: str) -> dict[str, str]:
-    """Return the Markdown of the plots that exist, by part, for a document in ``base``."""
+    """Return the Markdown of the plots that exist, by name, for a document in ``base``."""
     return {
         name: f"![{about}]({folder}/{plot})"
-        for name, (plot, about) in _PLOTS.items()
+        for name, (_, plot, about) in _PLOTS.items()
         if (base / folder / plot).exists()
     }
 
@@ -177,27 +190,8 @@ def headline_of(parts: dict[str, Summary], pictures: dict[str, str]) -> str:
     if "curve" in parts and "curve" in pictures:
         blocks += [pictures["curve"], f"Measured on {parts['curve'].caption.removesuffix(':')}."]
     if "sweep" in parts:
-        blocks.append(_slow_leader(parts["sweep"].sweep))
+        blocks += [parts["sweep"].headline, pictures.get("stall")]
     return "\n\n".join(filter(None, blocks))
-
-
-def _cells(row: str) -> list[str]:
-    return [each.strip() for each in row.strip("|").split("|")]
-
-
-def _slow_leader(tables: Sequence[str]) -> str:
-    """Return what both systems did at the longest delay of the leader's disk."""
-    if not tables or _WHOSE["leader"] not in tables[0]:
-        return ""
-    rows = [_cells(row) for row in takewhile(bool, tables[2:])]
-    both = [row for row in rows if len(row) == 9 and NOTHING not in row]
-    if not both:
-        return ""
-    delay, theirs, _, _, _, ours, share, _, _ = both[-1]
-    return (
-        f"With {delay} ms added to each sync of the leader's disk, zetcd serves {ours} puts a second, "
-        f"{share} of its healthy rate. etcd serves {theirs.removesuffix('.0')}."
-    )
 
 
 def figures_of(parts: dict[str, Summary], pictures: dict[str, str]) -> str:
@@ -210,7 +204,7 @@ def figures_of(parts: dict[str, Summary], pictures: dict[str, str]) -> str:
         blocks += ["### Closed loops", short.caption, "\n".join(short.workloads)]
     if sweep := parts.get("sweep"):
         blocks += ["### Very slow disks", sweep.caption, pictures.get("sweep")]
-        blocks += ["\n".join(sweep.sweep), "\n".join(sweep.instrument)]
+        blocks += [pictures.get("stall"), "\n".join(sweep.sweep), "\n".join(sweep.instrument)]
     return "\n\n".join(filter(None, blocks))
 
 
@@ -258,34 +252,3 @@ def _remarks(lines: Sequence[Line]) -> tuple[list[str], set[str]]:
     half = len({line.workload for line in lines}) / 2
     common = sorted(doubt for doubt, count in counts.items() if count > half)
     return common, {workload for workload, doubt in doubts if doubt not in common}
-
-
-def sweep_tables(points: Sequence[SweepPoint]) -> str:
-    """Return throughput and elections: a table for each set of slow disks, with a line for each delay."""
-    groups = ([point for point in points if point.who == who] for who in _WHOSE)
-    return "\n\n".join(_sweep_table(own) for own in groups if own)
-
-
-def _sweep_table(own: Sequence[SweepPoint]) -> str:
-    systems = [name for name in ("etcd", "zetcd") if any(p.system == name for p in own)]
-    heads = [f"{NAMES[system]} puts/s | of healthy | elections | failed" for system in systems]
-    rows = [
-        f"| ms added to {_WHOSE[own[0].who]} fdatasync | {' | '.join(heads)} |",
-        f"| --: |{' --: | --: | --: | --: |' * len(systems)}",
-    ]
-    found = {(point.system, point.delay_ms): point for point in own}
-    for delay_ms in sorted({point.delay_ms for point in own}):
-        cells = [_sweep_cells(found, system, delay_ms) for system in systems]
-        rows.append(f"| {delay_ms:,} | {' | '.join(cells)} |")
-    return "\n".join(rows)
-
-
-def _sweep_cells(found: dict[tuple[str, int], SweepPoint], system: str, delay_ms: int) -> str:
-    point, healthy = found.get((system, delay_ms)), found.get((system, 0))
-    if point is None or point.failure:
-        return f"{NOTHING} | {NOTHING} | {NOTHING} | {NOTHING}"
-    rate = point.throughput.rate
-    share = (
-        f"{rate / healthy.throughput.rate:.0%}" if healthy and healthy.throughput.rate else NOTHING
-    )
-    return f"{number(rate)} | {share} | {point.elections} | {point.failed}"

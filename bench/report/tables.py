@@ -5,8 +5,7 @@ from __future__ import annotations
 from collections.abc import Sequence
 from dataclasses import dataclass
 
-from bench.histogram import Histogram
-from bench.results import Noise, Report, Session, SweepPoint
+from bench.results import Noise, Session
 from bench.summary import PERCENTILES, Line, Spread, instrument_costs, lines_of
 
 _MIB = 1024 * 1024
@@ -62,7 +61,6 @@ def tables_of(session: Session) -> list[Table]:
         _batches(session),
         _noise(session),
         instrument_table(session),
-        _sweep(session.sweep),
         _scenarios(session),
     ]
     return [table for table in made if table.rows]
@@ -208,13 +206,6 @@ def _noise(session: Session) -> Table:
     return Table("noise", title, columns, tuple(rows))
 
 
-def _milliseconds(report: Report, share: float) -> str:
-    found = (
-        Histogram(report.latencies["all"]).percentile(share) if "all" in report.latencies else None
-    )
-    return number(None if found is None else found / 1000)
-
-
 def instrument_table(session: Session) -> Table:
     """Return what slowing the disks costs when it adds no delay."""
     rows = tuple(
@@ -223,54 +214,6 @@ def instrument_table(session: Session) -> Table:
     )
     title = "The instrument alone: rates with a delay of 0 ms, against an untouched cluster"
     return Table("instrument", title, ("workload", "system", "to untouched"), rows)
-
-
-def _sweep(points: Sequence[SweepPoint]) -> Table:
-    base = {(p.system, p.who): p.throughput.rate for p in points if p.delay_ms == 0}
-    rows = []
-    for point in sorted(points, key=lambda p: (p.who, p.delay_ms, p.system)):
-        healthy = base.get((point.system, point.who), 0.0)
-        share = f"{point.throughput.rate / healthy:.1%}" if healthy else NOTHING
-        late = NOTHING if point.tick_late_ms is None else f"{point.tick_late_ms:.1f} ms"
-        if point.heartbeats_late is not None:
-            late = f"{point.heartbeats_late} not in time"
-        rows.append(
-            (
-                point.who,
-                str(point.delay_ms),
-                NAMES.get(point.system, point.system),
-                number(point.throughput.rate),
-                share,
-                *(_milliseconds(point.latency, percentile) for percentile in PERCENTILES.values()),
-                f"{max(point.throughput.longest_stall_seconds, point.latency.longest_stall_seconds):.1f}",
-                *(str(point.elections), str(point.leader_changes), late),
-                *(str(point.failed), str(point.leases_lost)),
-                "; ".join((*filter(None, [point.failure]), *point.doubts)),
-            )
-        )
-    columns = (
-        *(
-            "slow disk of",
-            "ms added",
-            "system",
-            "puts/s",
-            "of healthy",
-            "p50 ms",
-            "p99 ms",
-            "p99.9 ms",
-        ),
-        *(
-            "stall s",
-            "elections",
-            "leader changes",
-            "heartbeats late",
-            "failed",
-            "leases lost",
-            "remarks",
-        ),
-    )
-    title = "Each fdatasync is delayed; puts of 100 clients, latency at a fixed rate"
-    return Table("sweep", title, columns, tuple(rows))
 
 
 def _scenarios(session: Session) -> Table:

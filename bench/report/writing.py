@@ -13,6 +13,7 @@ from bench.report.curve import curve_tables
 from bench.report.page import page_of
 from bench.report.plots import PlotsUnavailable, write_plots
 from bench.report.publishing import write_summary
+from bench.report.sweep import sweep_tables
 from bench.report.tables import Table, tables_of
 from bench.results import Session, to_json
 
@@ -21,17 +22,16 @@ _WIDTH_MAX = 100
 _SHOWN = {
     "workloads": ("workload", "system", "per s", "to etcd", "p50 ms", "p99 ms", "failed"),
     "instrument": (),
-    "sweep": (
-        *("slow disk of", "ms added", "system", "puts/s", "of healthy"),
-        *("p99 ms", "elections", "failed"),
-    ),
+    "sweep": (),
+    "failures": (),
+    "resources": (),
     "scenarios": (),
     "latency": (),
     "rates": (),
     "idle": (),
 }
 #: Columns that hold names; all others are aligned to the right.
-_NAMES = ("workload", "system", "slow disk of", "scenario", "figure", "to etcd", "set-up", "calls")
+_NAMES = ("workload", "system", "case", "scenario", "figure", "to etcd", "set-up", "calls")
 
 
 def write_report(session: Session, directory: Path) -> None:
@@ -39,7 +39,7 @@ def write_report(session: Session, directory: Path) -> None:
     directory.mkdir(parents=True, exist_ok=True)
     (directory / "results.json").write_bytes(to_json(session))
     write_summary(session, directory)
-    tables = [*tables_of(session), *curve_tables(session.curve)]
+    tables = [*tables_of(session), *curve_tables(session.curve), *sweep_tables(session.sweep)]
     for table in tables:
         _write_csv(table, directory / f"{table.name}.csv")
     plots: dict[str, str] = {}

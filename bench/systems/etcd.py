@@ -29,8 +29,10 @@ def etcd_cluster(
     plans = []
     for number in range(members):
         name = f"etcd{number}"
+        data_dir = directory.path / name / "data"
+        data_dir.parent.mkdir(exist_ok=True)
         command = (
-            *(str(program), "--name", name, "--data-dir", str(directory.path / name)),
+            *(str(program), "--name", name, "--data-dir", str(data_dir)),
             *("--listen-client-urls", url(number, 0)),
             *("--advertise-client-urls", url(number, 0, advertised_port or base_port)),
             *(
@@ -43,5 +45,6 @@ def etcd_cluster(
             *("--heartbeat-interval", "100", "--election-timeout", "1000"),
             *("--quota-backend-bytes", str(_QUOTA_BYTES), "--log-level", "error"),
         )
-        plans.append(MemberPlan(name, command, url(number, 0).removeprefix("http://")))
+        endpoint = url(number, 0).removeprefix("http://")
+        plans.append(MemberPlan(name, command, endpoint, data_dir=data_dir))
     return Cluster("etcd", plans, directory)

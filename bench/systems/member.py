@@ -29,6 +29,8 @@ class MemberPlan:
     endpoint: str
     #: For ZeroMQ clients; empty: there is none.
     native: str = ""
+    #: Its parent directory belongs to this member alone; None if the plan does not say.
+    data_dir: Path | None = None
 
 
 class Member:
@@ -42,11 +44,8 @@ class Member:
         self._is_asked = False
         #: Set before the start, if its fdatasync is to be delayed.
         self.disk: SlowDisk | None = None
-
-    @property
-    def log(self) -> Path:
-        """Return where its output goes."""
-        return self._directory.path / f"{self.plan.name}.log"
+        #: Where its output goes.
+        self.log = directory.path / f"{plan.name}.log"
 
     @property
     def pid(self) -> int:
@@ -80,7 +79,7 @@ class Member:
             with contextlib.suppress(ProcessLookupError):
                 self._process.send_signal(signal.SIGTERM)
 
-    def stop(self) -> None:
+    def stop(self, seconds_max: float = _STOP_SECONDS_MAX) -> None:
         """Return once it has stopped; kill what is left of it."""
         self.ask_to_stop()
         process, self._process = self._process, None
@@ -88,7 +87,7 @@ class Member:
         if process is None:
             return
         try:
-            process.wait(timeout=_STOP_SECONDS_MAX)
+            process.wait(timeout=seconds_max)
         except subprocess.TimeoutExpired:
             process.kill()
         finally:

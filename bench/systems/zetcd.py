@@ -104,6 +104,7 @@ def zetcd_cluster(directory: Directory, base_port: int, members: int = MEMBERS) 
                 (sys.executable, "-m", "zetcd", "supervise", str(home / "config.toml")),
                 f"127.0.0.1:{port}",
                 f"tcp://127.0.0.1:{port + 2}",
+                home / "data",
             )
         )
     return ZetcdCluster("zetcd", plans, directory)

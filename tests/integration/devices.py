@@ -12,6 +12,7 @@ import pytest
 from bench.systems.device import Device, device_missing
 from tests.certificates import Authority
 from tests.integration.cluster import Cluster, Node
+from zetcd.runtime.lmdb.memory_directory import remove_orphans
 
 
 def require_devices() -> None:
@@ -27,6 +28,7 @@ def member_device(directory: Path, file_system: str) -> Iterator[Device]:
         try:
             yield device
         finally:
+            remove_orphans(abandoned=device.path)
             with contextlib.suppress(OSError):
                 (directory / "log").write_bytes((device.path / "log").read_bytes())
 
@@ -109,7 +111,7 @@ def kill_processes(nodes: Iterable[Node]) -> list[psutil.Process]:
 
 
 def lose_power(*machines: tuple[Node, Device]) -> None:
-    """End the members at one moment, and leave only what their devices had flushed. They can then start again."""
+    """End the members at one moment, and leave only what their devices had flushed: no store in memory."""
     for _, device in machines:
         device.stall()
     processes = kill_processes(node for node, _ in machines)
@@ -119,6 +121,7 @@ def lose_power(*machines: tuple[Node, Device]) -> None:
         if node.is_running:
             node.wait_exit(processes)
         device.remount()
+        remove_orphans(abandoned=device.path)
 
 
 def waiting_in_kernel(pid: int) -> bool:

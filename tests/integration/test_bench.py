@@ -21,6 +21,7 @@ from bench.peers.build import BuildUnavailable, build_program
 from bench.results import CurvePoint, from_json
 from bench.session import Options, start_cluster
 from tests.integration.cluster import wait_until
+from tests.integration.devices import require_devices
 from tests.ports import free_base_port, free_ports
 from zetcd.client import Client
 
@@ -88,6 +89,20 @@ def test_a_delay_of_5_ms_is_part_of_each_put_of_a_curve(system: str, tmp_path: P
             assert min(timeit.repeat(lambda: client.put(b"k", b"v"), number=1, repeat=50)) >= 0.005
         point = measure_point(cluster, CurvePoint(system, "one", 0, "put", 300), options)
     assert (point.failed, point.p99_ms >= point.p50_ms >= 5) == (0, True)
+
+
+@pytest.mark.timeout(2000)
+def test_the_sweep_slows_the_devices_under_the_members(tmp_path: Path) -> None:
+    require_devices()
+    program("etcd")
+    program("loadgen")
+    arguments = ["sweep", "all:20ms:1@etcd", "--keys=100", "--rate=50", "--clients=3"]
+    arguments += [f"--{name}={tmp_path / name}" for name in ("dir", "stores", "output")]
+    arguments.append(f"--base-port={free_base_port(_PORTS_OF_A_CLUSTER)}")
+    subprocess.run([sys.executable, "-m", "bench", *arguments], check=True)
+    (point,) = from_json((tmp_path / "output/results.json").read_bytes()).sweep
+    assert point.calls.latency_ms["put p50"] >= 20
+    assert leftovers(tmp_path / "dir") == []
 
 
 @pytest.mark.timeout(2000)

@@ -35,6 +35,7 @@ from tests.robustness.load import Load
 from tests.robustness.varied_clients import VariedClients
 from zetcd.client import Client
 from zetcd.errors import ZetcdError
+from zetcd.runtime.lmdb.memory_directory import remove_orphans
 from zetcd.scalars import LeaseID, Revision
 
 #: Seconds of load before the fault; a slow machine has longer for this many answers.
@@ -116,6 +117,7 @@ def run_round(
         report.violations.append("round: " + traceback.format_exc())
     finally:
         fault.clean_up()
+        remove_orphans(abandoned=directory)
         report.seconds = time.monotonic() - began
     if report.violations and report.verdict is not Verdict.VOID:
         report.verdict = Verdict.FAILED

@@ -124,6 +124,10 @@ func (r *Run) kind() (Report, error) {
 		return r.leases()
 	case "kubernetes":
 		return r.likeKubernetes()
+	case "fill-pods":
+		return Report{}, r.fillPods()
+	case "pods":
+		return Report{}, r.pods()
 	case "preload":
 		return Report{}, nil
 	}

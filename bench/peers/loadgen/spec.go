@@ -19,6 +19,8 @@ type Spec struct {
 	KeyBytes       int     `json:"key_bytes"`
 	ValueBytes     int     `json:"value_bytes"`
 	Keys           int     `json:"keys"`
+	// The values of pods.
+	Values []string `json:"values"`
 	// Keys that are there before the run.
 	Preload int `json:"preload"`
 	// They are there already.

@@ -166,7 +166,7 @@ class DeviceTrouble(OnDevices):
             node.wait_exit(processes)
 
     def _fail(self, stage: Stage, nodes: Sequence[ArenaNode]) -> None:
-        """Fail the devices, then mount them again. A store in memory survives that."""
+        """Fail the devices, then mount them again. A store in memory is left where it is."""
         for node in nodes:
             self._devices[node.name].fail()
         stage.wait(lambda: all(node.has_ended for node in nodes), _EXIT_SECONDS)

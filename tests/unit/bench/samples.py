@@ -5,7 +5,18 @@ from __future__ import annotations
 import msgspec
 
 from bench.histogram import Histogram
-from bench.results import CurvePoint, Measurement, Report, ScenarioRun, Session, SweepPoint, Usage
+from bench.results import (
+    CurvePoint,
+    Measurement,
+    Report,
+    ScenarioRun,
+    Session,
+    SweepPoint,
+    SweepSetup,
+    Usage,
+)
+from bench.sweep.calls import Call, sums_of, timeline_of
+from bench.sweep.cases import Case
 
 
 def report(rate: float, *, seconds: float = 1.0, milliseconds: float = 2.0) -> Report:
@@ -27,6 +38,13 @@ def measurement(
     return Measurement(workload, system, number, report(rate), usage, (), void)
 
 
+def sweep_point(system, case, *, fails):
+    """Return a case with one put of 2 ms by each client."""
+    calls = [Call(n, "put", n, 0.002, "timeout" if fails and not n else "") for n in range(4)]
+    timeline = timeline_of(calls, 0) if case.is_outage else ()
+    return SweepPoint(system, case, sums_of(calls, 0, 4), timeline=timeline, puts_per_second=900)
+
+
 def session() -> Session:
     """Return a session with two rounds, a sweep and a scenario."""
     made = Session("2026-01-02T03:04:05+00:00", "python -m bench short")
@@ -37,17 +55,13 @@ def session() -> Session:
         measurement("zetcd", 1, 500),
         measurement("etcd", 1, 100),
     ]
+    made.sweep_setup = SweepSetup("ext4", 1000, 500, 100)
     made.sweep = [
-        SweepPoint(system, "leader", delay, report(rate), report(rate / 2), 3.5)
-        for system, delay, rate in (
-            ("etcd", 0, 1000),
-            ("etcd", 100, 100),
-            ("zetcd", 0, 2000),
-            ("zetcd", 100, 1900),
-        )
+        sweep_point(system, case, fails=system == "etcd" and case.is_outage)
+        for system in ("etcd", "zetcd")
+        for case in (Case(seconds=4), Case("leader", "ms", 100, 4), Case("leader", "stall", 0, 4))
     ]
-    failure = "could not be prepared: <no leader>"
-    made.sweep.append(SweepPoint("etcd", "leader", 3000, failure=failure))
+    made.notes = ["could not be prepared: <no leader>"]
     made.scenarios = [ScenarioRun("large-keyspace", "etcd", 0, {"load_seconds": 2.0})]
     return made
 

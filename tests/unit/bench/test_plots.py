@@ -15,7 +15,7 @@ def test_plots_are_png_and_svg_and_the_same_each_time(tmp_path: Path) -> None:
     made = session()
     made.curve = curve()
     first = write_plots(made, tmp_path)
-    assert list(first) == ["Throughput", "Latency", "Latency against load", "Slow disks"]
+    assert list(first) == ["Throughput", "Latency", "Latency against load", "Slow disks", "A stall"]
     texts = {title: path.read_bytes() for title, path in first.items()}
     assert all(path.with_suffix(".png").stat().st_size > 1000 for path in first.values())
     again = write_plots(made, tmp_path)

@@ -52,8 +52,8 @@ def test_figures_say_when_where_and_how_they_were_made() -> None:
     assert text.count("2026-01-02, 2 cores") == 2
     assert "`python -m bench short`" in text
     assert "| put-100 | 550 | 1,250 | 3.50x [2.00 to 5.00] | - | - |" in text
-    assert "| 100 | 100 | 10% | 0 | 0 | 1,900 | 95% | 0 | 0 |" in text
-    assert "| 3,000 | - | - | - | - | - | - | - | - |" in text
+    assert "| leader:stall:4 | etcd | 2.00 | failed | - | - | failed | 900 |" in text
+    assert "| leader:stall:4 | etcd | 1, 0, 0 | 0 |" in text
 
 
 def test_the_headline_is_the_curve_with_its_own_date_and_then_the_slow_leader() -> None:
@@ -64,8 +64,8 @@ def test_the_headline_is_the_curve_with_its_own_date_and_then_the_slow_leader() 
     marks = (
         "(curve.svg)",
         "2025-06-07",
-        "With 100 ms added to each sync of the leader's disk, zetcd serves 1,900 puts a second, 95% of",
-        "etcd serves 100.",
+        "takes 100 ms for each request, zetcd fails no call (99th percentile: 2.00 ms)",
+        "etcd fails 1 of 4 calls.",
     )
     assert sorted(marks, key=text.index) == list(marks)
     assert "| three members | puts | 500 | 1,500 | 3.00x" in figures_of(parts, {})
@@ -114,5 +114,5 @@ def test_documents_and_plot_are_written(tmp_path: Path) -> None:
     kept = {each.name for each in (tmp_path / "bench/results/sweep").iterdir()}
     assert kept == {"summary.json", "sweep.csv"}
     assert (tmp_path / "docs" / "images" / "slow-disk.svg").read_text() == "<svg/>"
-    assert "zetcd serves 1,900 puts" in (tmp_path / "README.md").read_text()
+    assert "zetcd fails no call" in (tmp_path / "README.md").read_text()
     assert "(images/slow-disk.svg)" in (tmp_path / "docs" / "performance.md").read_text()

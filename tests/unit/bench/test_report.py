@@ -11,6 +11,7 @@ from msgspec.structs import replace
 from bench.__main__ import RESULTS_DIR
 from bench.guard import ROOT
 from bench.report.page import page_of
+from bench.report.sweep import sweep_tables
 from bench.report.tables import number, ratio, spread, tables_of
 from bench.report.writing import print_tables, write_report
 from bench.results import Session, from_json, to_json
@@ -34,18 +35,10 @@ def test_a_spread_shows_its_range_if_there_is_one() -> None:
 
 def test_every_row_has_a_cell_for_every_column() -> None:
     tables = tables_of(session())
-    names = ["workloads", "cpu", "wakeups", "batches", "sweep", "scenarios"]
+    names = ["workloads", "cpu", "wakeups", "batches", "scenarios"]
     assert [table.name for table in tables] == names
     for table in tables:
         assert all(len(row) == len(table.columns) for row in table.rows), table.name
-
-
-def test_the_sweep_is_against_the_healthy_point_of_the_same_system() -> None:
-    table = next(each for each in tables_of(session()) if each.name == "sweep")
-    share = table.columns.index("of healthy")
-    shares = {(row[2], row[1]): row[share] for row in table.rows}
-    assert shares["etcd (gRPC)", "100"] == "10.0%"
-    assert shares["zetcd (gRPC)", "100"] == "95.0%"
 
 
 def test_an_absent_system_has_rows_that_say_so() -> None:
@@ -96,13 +89,13 @@ def test_the_output_ends_with_a_table_whose_lines_fit_100_columns_unbroken(
         for number in range(2)
         for system, rate in (("etcd", 1000), ("zetcd-native", 100_000))
     ]
-    print_tables(made, tables_of(made))
+    print_tables(made, [*tables_of(made), *sweep_tables(made.sweep)])
     lines = capsys.readouterr().out.splitlines()
     assert max(map(len, lines)) <= 100
     row = next(line for line in lines if "ZeroMQ" in line).split()
     assert row[:6] == [longest, "*", "zetcd", "(ZeroMQ)", "100,000", "100.0x"]
     assert len(row) == 12
-    assert lines[-1].split()[:3] == ["leader", "*", "3000"]
+    assert lines[-1].split()[:2] == ["leader:stall:4", "zetcd"]
 
 
 def test_results_go_where_git_ignores_them() -> None:

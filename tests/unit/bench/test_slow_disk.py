@@ -9,7 +9,7 @@ import sys
 import pytest
 
 from bench.guard import Refused
-from bench.sweep import SweepPlan, distortions
+from bench.sweep.run import distortions
 from bench.systems.slow_disk import SlowDisk, require_slow_disks
 from tests.unit.bench.samples import measurement, session
 
@@ -54,10 +54,3 @@ def test_a_rate_that_the_instrument_changes_is_reported():
     ]
     (note,) = distortions(made)
     assert "put-100 on zetcd had 0.50 times the rate of an untouched cluster" in note
-
-
-def test_a_plan_names_what_it_refuses():
-    with pytest.raises(ValueError, match="'nobody'; choose from leader, follower, all"):
-        SweepPlan(who=("nobody",))
-    with pytest.raises(ValueError, match="--delays has -1"):
-        SweepPlan(delays_ms=(0, -1))

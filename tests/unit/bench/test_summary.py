@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import msgspec
 
-from bench.results import Measurement, Report, Session, Usage
+from bench.results import Measurement, Session, Usage
 from bench.summary import Spread, line_of, lines_of
 from tests.unit.bench.samples import measurement, session
 
@@ -73,8 +73,3 @@ def test_latencies_of_all_rounds_are_merged_before_a_percentile_is_taken() -> No
     # 1,200 operations: enough for p99, not for p99.9.
     assert line.latency_ms["p99"] is not None
     assert line.latency_ms["p99.9"] is None
-
-
-def test_a_stall_is_the_longest_run_of_empty_tenths() -> None:
-    assert Report(timeline=(5, 0, 0, 3, 0, 0, 0, 1, 0)).longest_stall_seconds == 0.3
-    assert Report().longest_stall_seconds == 0.0

@@ -1,0 +1,105 @@
+"""The tables of the sweep, and its result in words."""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Mapping, Sequence
+
+from bench.report.tables import NOTHING, Table, number
+from bench.results import Session, SweepPoint
+from bench.sweep.calls import DEADLINE_SECONDS, GRACE_SECONDS
+
+_Columns = Mapping[str, Callable[[SweepPoint], object]]
+
+
+def _latency(name: str) -> Callable[[SweepPoint], str]:
+    def cell(point: SweepPoint) -> str:
+        found = point.calls.latency_ms.get(name)
+        return "failed" if found == 1000 * DEADLINE_SECONDS else number(found)
+
+    return cell
+
+
+def _restart(part: int) -> Callable[[SweepPoint], str]:
+    return lambda point: number(point.restart_seconds[part]) if point.restart_seconds else NOTHING
+
+
+_SPEED: _Columns = {
+    **{n: _latency(n) for n in ("put p50", "put p99", "get p50", "get p99", "member 0 p99")},
+    "puts/s": lambda point: number(point.puts_per_second),
+}
+_FAILURES: _Columns = {
+    "at 0, 1, 2": lambda point: ", ".join(map(str, point.calls.failed[:-1])),
+    "at all": lambda point: point.calls.failed[-1],
+    f"after {GRACE_SECONDS:g} s": lambda point: point.calls.failed_late,
+    "gets": lambda point: point.calls.failed_gets,
+    "elections": lambda point: point.elections,
+    "leases lost": lambda point: point.leases_lost,
+    "watch lag, s": lambda point: number(point.observed.get("watch_delay_seconds")),
+}
+_RESOURCES: _Columns = {
+    "heap": lambda point: f"{point.memory.anonymous_bytes / 1e6:,.0f}",
+    "tmpfs": lambda point: f"{point.memory.tmpfs_bytes / 1e6:,.0f}",
+    "mapped": lambda point: f"{point.memory.mapped_bytes / 1e6:,.0f}",
+    "sum": lambda point: f"{sum(point.memory) / 1e6:,.0f}",
+    "requests/s": lambda point: f"{point.requests_per_second:,.0f}",
+    "exits": lambda point: point.exits,
+    "stop, s": _restart(0),
+    "start, s": _restart(1),
+}
+_TABLES = {
+    "sweep": ("Latency of independent calls in ms, and throughput of closed loops", _SPEED),
+    "failures": (
+        "Failed calls of the clients that know one member, and of the client that knows all",
+        _FAILURES,
+    ),
+    "resources": ("Memory of member 0 in MB, requests to its disk, and a restart", _RESOURCES),
+}
+
+
+def sweep_tables(points: Sequence[SweepPoint]) -> list[Table]:
+    """Return tables with a row for each point, in which the systems of a case stand together."""
+    cases = [str(point.case) for point in points]
+    ordered = sorted(points, key=lambda point: cases.index(str(point.case)))
+    return [
+        Table(name, title, ("case", "system", *columns), tuple(_row(p, columns) for p in ordered))
+        for name, (title, columns) in _TABLES.items()
+        if points
+    ]
+
+
+def _row(point: SweepPoint, columns: _Columns) -> tuple[str, ...]:
+    return (str(point.case), point.system, *(str(cell(point)) for cell in columns.values()))
+
+
+def setup_in_words(session: Session) -> str:
+    """Return what the disks and the load were."""
+    setup = session.sweep_setup
+    disks = "Only the members' syncs are delayed"
+    if setup.file_system:
+        disks = f"Each member has {setup.file_system} on a block device of its own"
+    return (
+        f"Three members hold {setup.keys:,} pod-like values and get {setup.rate:,.0f} calls a second, "
+        f"each with a deadline of {DEADLINE_SECONDS:g} s. {disks}."
+    )
+
+
+def result_in_words(session: Session) -> str:
+    """Return how both systems fared with the leader's slowest disk, and with its longest stall."""
+    found = {(point.system, point.case): point for point in session.sweep}
+    both = [case for system, case in found if system == "zetcd" and ("etcd", case) in found]
+    worst = {case.fault: case for case in sorted(both) if case.who == "leader"}
+    sentences = []
+    for case in filter(None, map(worst.get, ("ms", "stall"))):
+        unit = "request" if session.sweep_setup.file_system else "sync"
+        fault = f"takes {case.amount:,} ms for each {unit}"
+        if case.is_outage:
+            fault = f"does not answer for {case.seconds:g} s"
+        ours, theirs = (_fate(found[system, case]) for system in ("zetcd", "etcd"))
+        sentences.append(f"When the leader's disk {fault}, zetcd {ours}, and etcd {theirs}.")
+    return "\n".join([setup_in_words(session), *sentences]) if sentences else ""
+
+
+def _fate(point: SweepPoint) -> str:
+    if failed := sum(point.calls.failed):
+        return f"fails {failed:,} of {point.calls.count:,} calls"
+    return f"fails no call (99th percentile: {number(point.calls.latency_ms['p99'])} ms)"

@@ -1,0 +1,133 @@
+"""The load of the sweep (``peers/loadgen/pods.go``), and the sums of its calls."""
+
+from __future__ import annotations
+
+import math
+import subprocess
+import tempfile
+from collections import Counter, defaultdict
+from collections.abc import Iterator, Sequence
+from contextlib import contextmanager
+from dataclasses import dataclass, field
+from functools import cache
+
+import msgspec
+
+from bench.drivers import DriverFailed
+from bench.large_store.steps import pods
+from bench.peers.build import build_program
+from bench.results import Calls, Report, Second, Spec
+from bench.systems.cluster import MEMBERS
+from bench.workloads import SEED
+
+DEADLINE_SECONDS = 5.0
+#: A client that knows all members has this long to leave one that cannot serve.
+GRACE_SECONDS = 2.0
+_END_SECONDS_MAX = 90.0
+
+
+class Call(msgspec.Struct, frozen=True):
+    """One put or get."""
+
+    #: The only member that the client knows, or `MEMBERS` if it knows all.
+    client: int
+    kind: str
+    #: Seconds since the epoch.
+    due: float
+    seconds: float
+    error: str = ""
+
+
+@dataclass
+class Record:
+    """What a load has seen; it is filled in when the load ends."""
+
+    calls: list[Call] = field(default_factory=list)
+    report: Report = field(default_factory=Report)
+
+
+@cache
+def _values() -> list[str]:
+    return [each.decode() for each in pods()]
+
+
+def _spec(kind: str, endpoints: list[str], keys: int) -> Spec:
+    connections = {"endpoints": endpoints, "clients": MEMBERS, "connections": MEMBERS}
+    return {"kind": kind, "keys": keys, "values": _values(), **connections}
+
+
+def fill(endpoints: list[str], keys: int) -> None:
+    """Write this many values like pods."""
+    spec = _spec("fill-pods", endpoints, keys) | {"timeout_seconds": 30}
+    command, text = [build_program("loadgen"), "run"], msgspec.json.encode(spec)
+    if subprocess.run(command, input=text, stdout=subprocess.DEVNULL, check=False).returncode:
+        raise DriverFailed("the store could not be filled")
+
+
+@contextmanager
+def load(endpoints: list[str], keys: int, rate: float, number: int) -> Iterator[Record]:
+    """Send calls, watch and renew leases meanwhile. Loads with different numbers draw different keys."""
+    spec = _spec("pods", endpoints, keys)
+    spec |= {"rate": rate, "read_share": 0.5, "timeout_seconds": DEADLINE_SECONDS}
+    spec |= {"seed": SEED + number, "observe_milliseconds": 250}
+    spec |= {"kept_leases": 5 * MEMBERS, "lease_seconds": 5}
+    command, pipe, record = [build_program("loadgen"), "run"], subprocess.PIPE, Record()
+    with (
+        tempfile.TemporaryFile() as log,
+        subprocess.Popen(command, stdin=pipe, stdout=pipe, stderr=log) as process,
+    ):
+        try:
+            process.stdin.write(msgspec.json.encode(spec))
+            process.stdin.flush()
+            if process.stdout.readline():
+                yield record
+            output, _ = process.communicate(timeout=_END_SECONDS_MAX)
+        except subprocess.TimeoutExpired:
+            raise DriverFailed(f"the load did not end within {_END_SECONDS_MAX:g} s") from None
+        finally:
+            process.kill()
+        if process.returncode:
+            log.seek(0)
+            raise DriverFailed(log.read().decode(errors="replace").strip()[-300:])
+    calls, report = output.splitlines()
+    record.calls = msgspec.json.decode(calls, type=list[Call])
+    record.report = msgspec.json.decode(report, type=Report)
+
+
+def milliseconds(calls: Sequence[Call], share: float) -> float | None:
+    """Return a percentile of the latency. A failed call counts with the whole deadline."""
+    times = sorted(DEADLINE_SECONDS if each.error else each.seconds for each in calls)
+    return 1000 * times[math.ceil(share * len(times)) - 1] if times else None
+
+
+def sums_of(calls: Sequence[Call], began: float, seconds: float) -> Calls:
+    """Sum up the calls that were due during a fault, and the failures of those before and after it."""
+    during = [each for each in calls if began <= each.due < began + seconds]
+    failed = [each for each in calls if each.error]
+    latencies = {
+        f"{kind} {name}": milliseconds([each for each in during if each.kind == kind], share)
+        for kind in ("put", "get")
+        for name, share in (("p50", 0.5), ("p99", 0.99))
+    }
+    latencies["p99"] = milliseconds(during, 0.99)
+    latencies["member 0 p99"] = milliseconds([each for each in during if not each.client], 0.99)
+    by_client = Counter(each.client for each in failed)
+    return Calls(
+        count=len(during),
+        latency_ms=latencies,
+        failed=tuple(by_client[client] for client in range(MEMBERS + 1)),
+        failed_late=sum(c.client == MEMBERS and c.due >= began + GRACE_SECONDS for c in failed),
+        failed_gets=sum(each.kind == "get" for each in failed),
+        errors=dict(Counter(each.error for each in failed)),
+    )
+
+
+def timeline_of(calls: Sequence[Call], began: float) -> tuple[Second, ...]:
+    """Return the fate of the calls that were due in each whole second."""
+    by_second = defaultdict(list)
+    for each in calls:
+        by_second[math.floor(each.due - began)].append(each)
+    return tuple(
+        Second(at, len(own), sum(bool(each.error) for each in own), milliseconds(own, 0.99))
+        for at, own in sorted(by_second.items())[1:-1]
+    )

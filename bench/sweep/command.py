@@ -1,0 +1,78 @@
+"""The arguments of ``python -m bench sweep``."""
+
+from __future__ import annotations
+
+import argparse
+from collections.abc import Callable
+from pathlib import Path
+
+from bench.results import Session
+from bench.session import ETCD, ZETCD, Options
+from bench.sweep.cases import DEFAULT, GROUPS, cases_by_system
+from bench.sweep.rig import ON_DISK, STORES_DIR, Setup, filled
+from bench.sweep.run import SweepPlan, run_sweep
+from bench.systems.device import FILE_SYSTEMS
+
+
+def add_arguments(parser: argparse.ArgumentParser) -> None:
+    """Declare what the sweep takes beside the arguments of every part."""
+    add = parser.add_argument
+    add(
+        "cases",
+        nargs="*",
+        metavar="CASE[@SYSTEM]",
+        help="healthy, WHO:FAULT[:SECONDS] such as leader:100ms, all:500iops or two:stall:30, "
+        f"or a group: {', '.join(GROUPS)}; default: {' '.join(DEFAULT)}",
+    )
+    add("--stall-seconds", type=float, default=60.0, help="how long a stall or a freeze lasts")
+    add("--keys", type=int, default=150_000, help="values like pods in the store")
+    add("--rate", type=float, default=500.0, help="independent calls a second")
+    add("--clients", type=int, default=100, help="closed loops that measure the throughput")
+    add("--file-system", choices=FILE_SYSTEMS, default=FILE_SYSTEMS[0])
+    add(
+        "--build",
+        action="append",
+        default=[],
+        metavar="SYSTEM=DIRECTORY",
+        help="name another build of zetcd, such as 0.4.0=../old/build/release",
+    )
+    add("--stores", type=Path, default=STORES_DIR, help="where filled stores are kept")
+    add("--fill-only", action="store_true", help="fill the stores for a later run")
+    parser.set_defaults(systems=f"{ETCD},{ZETCD}")
+
+
+def work_of(arguments: argparse.Namespace) -> Callable[[Session, Options], None]:
+    """Return what the arguments ask for.
+
+    Raises:
+        ValueError: an argument is wrong.
+    """
+    for name in ("seconds", "stall_seconds", "keys", "rate", "clients"):
+        if not (value := getattr(arguments, name)) > 0:
+            raise ValueError(f"--{name.replace('_', '-')} is {value}; it must be above 0")
+    builds = dict(map(_build, arguments.build))
+    durations = (arguments.seconds, arguments.stall_seconds)
+    cases = cases_by_system(arguments.cases or DEFAULT, arguments.systems.split(","), *durations)
+    known = (ETCD, ZETCD, ON_DISK, *builds)
+    if unknown := [each for each in cases if each not in known]:
+        raise ValueError(f"no such system: {unknown[0]!r}; choose from {', '.join(known)}")
+    setup = Setup(arguments.keys, arguments.file_system, builds, arguments.stores)
+
+    def work(session: Session, options: Options) -> None:
+        # Reports are published: they need not say where a build is.
+        for each in arguments.build:
+            session.command = session.command.replace(each, f"{each.partition('=')[0]}=DIRECTORY")
+        if arguments.fill_only:
+            for system in cases:
+                filled(system, setup, options)
+        else:
+            run_sweep(session, SweepPlan(cases, setup, arguments.rate, arguments.clients), options)
+
+    return work
+
+
+def _build(text: str) -> tuple[str, Path]:
+    name, _, directory = text.partition("=")
+    if not directory or not Path(directory, "zetcd/__init__.py").exists():
+        raise ValueError(f"--build is {text!r}; it must be SYSTEM=DIRECTORY with the package zetcd")
+    return name, Path(directory).resolve()

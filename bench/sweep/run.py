@@ -1,0 +1,164 @@
+"""Takes one cluster of each system through its cases."""
+
+from __future__ import annotations
+
+import time
+from collections.abc import Mapping, Sequence
+from contextlib import ExitStack
+from dataclasses import dataclass, replace
+
+import msgspec
+
+from bench.drivers import run_go
+from bench.memory import memory_of
+from bench.results import Session, SweepPoint, SweepSetup
+from bench.session import ETCD, ZETCD, Options, noting_failures, run_rounds
+from bench.summary import instrument_costs
+from bench.sweep.calls import DEADLINE_SECONDS, load, sums_of, timeline_of
+from bench.sweep.cases import HEALTHY, Case
+from bench.sweep.rig import Rig, Setup, started
+from bench.systems.device import device_missing
+from bench.systems.slow_disk import require_slow_disks
+from bench.workloads import BY_NAME, SEED, delayed_name
+
+#: A rate that delayed syncs change by more than this share, with no delay, is reported as distorted.
+_DISTORTION_MAX = 0.15
+#: The load runs this long before and after an outage, but no longer than the outage.
+_MARGIN_SECONDS = 5.0
+#: The closed loops run for at least this many delays.
+_DELAYS_PER_LOAD = 4
+
+
+@dataclass(frozen=True)
+class SweepPlan:
+    """What is measured."""
+
+    cases: Mapping[str, Sequence[Case]]
+    setup: Setup
+    #: Independent calls a second.
+    rate: float
+    #: Closed loops, which measure the throughput.
+    clients: int
+
+
+def run_sweep(session: Session, plan: SweepPlan, options: Options) -> None:
+    """Measure every case.
+
+    Raises:
+        Refused: disks cannot be slowed down on this machine.
+    """
+    if missing := device_missing():
+        plan = _with_delayed_syncs(session, plan, options, missing)
+    session.sweep_setup = SweepSetup(
+        plan.setup.file_system, plan.setup.keys, plan.rate, plan.clients
+    )
+    for system, cases in plan.cases.items():
+        if cases and system not in session.absent:
+            with noting_failures(session, options, system):
+                _run_system(session, system, plan, options)
+
+
+def _with_delayed_syncs(session: Session, plan: SweepPlan, options: Options, why: str) -> SweepPlan:
+    """Return the part of the plan that needs no device, and check what delaying syncs costs by itself."""
+    require_slow_disks()
+    session.notes.append(f"{why}, so only syncs are delayed; stalls and limits are left out")
+    options.say(session.notes[-1])
+    untouched = replace(BY_NAME["put-1"], group="put-1", is_native=False)
+    name = delayed_name(untouched.name, 0)
+    workloads = [untouched, replace(untouched, name=name, group=name, sync_delay_ms=0)]
+    systems = tuple(each for each in options.systems if each in (ETCD, ZETCD))
+    run_rounds(session, workloads, replace(options, seconds=2.0, systems=systems))
+    session.notes += distortions(session)
+    cases = {system: [each for each in own if each.is_delay] for system, own in plan.cases.items()}
+    return replace(plan, cases=cases, setup=replace(plan.setup, file_system=""))
+
+
+def distortions(session: Session) -> list[str]:
+    """Return a note for each rate that the instrument changed although it added no delay."""
+    return [
+        f"the slow disks may be distorted: with no delay, {workload} on {system} "
+        f"had {cost.median:.2f} times the rate of an untouched cluster"
+        for (workload, system), cost in instrument_costs(session).items()
+        if abs(cost.median - 1) > _DISTORTION_MAX
+    ]
+
+
+def _run_system(session: Session, system: str, plan: SweepPlan, options: Options) -> None:
+    cases = plan.cases[system]
+    if _is_late(session, options, system):
+        return
+    with started(system, plan.setup, options, max(each.seconds for each in cases)) as rig:
+        for number, case in enumerate(cases):
+            if _is_late(session, options, f"{case} on {system}"):
+                return
+            # Member 0 has the fault in every case.
+            leader = 1 if case.who == "follower" else 0
+            rig.settle(leader)
+            point = _measure(rig, case, number, plan, options)
+            if case.is_delay:
+                rig.settle(leader)
+                point = msgspec.structs.replace(point, puts_per_second=_throughput(rig, case, plan))
+            if case.fault == HEALTHY:
+                point = msgspec.structs.replace(point, restart_seconds=rig.restart())
+            session.sweep.append(point)
+            options.say(_told(point, time.monotonic() - options.begun))
+
+
+def _is_late(session: Session, options: Options, what: str) -> bool:
+    if is_late := options.is_late():
+        session.notes.append(f"time was up before {what}")
+    return is_late
+
+
+def _measure(rig: Rig, case: Case, number: int, plan: SweepPlan, options: Options) -> SweepPoint:
+    cluster = rig.cluster
+    margin = min(_MARGIN_SECONDS, case.seconds) if case.is_outage else options.warmup_seconds
+    # A slow disk stays slow until the last call has ended. After an outage, the load sees the recovery.
+    with ExitStack() as fault, load(cluster.endpoints, plan.setup.keys, plan.rate, number) as seen:
+        time.sleep(margin)
+        fault.enter_context(rig.fault(case))
+        began, before = time.time(), rig.requests()
+        time.sleep(case.seconds)
+        requests = rig.requests() - before
+        if case.is_outage:
+            fault.close()
+            memory = memory_of(cluster.members[0].pid)
+            time.sleep(margin)
+    if not case.is_outage:
+        memory = memory_of(cluster.members[0].pid)
+    return SweepPoint(
+        cluster.system,
+        case,
+        sums_of(seen.calls, began, case.seconds),
+        observed=seen.report.figures,
+        exits=sum(member.has_ended() for member in cluster.members),
+        memory=memory,
+        requests_per_second=requests / case.seconds,
+        timeline=timeline_of(seen.calls, began) if case.is_outage else (),
+    )
+
+
+def _throughput(rig: Rig, case: Case, plan: SweepPlan) -> float:
+    """Return how many small puts a second the closed loops complete at all members."""
+    spec = {
+        "kind": "put",
+        "endpoints": rig.cluster.endpoints,
+        "clients": plan.clients,
+        "connections": min(plan.clients, 100),
+        "seconds": max(case.seconds / 3, _DELAYS_PER_LOAD * case.amount / 1000),
+        "warmup_seconds": 0.5,
+        "timeout_seconds": DEADLINE_SECONDS,
+        "seed": SEED,
+        "key_bytes": 16,
+        "value_bytes": 256,
+        "keys": 10_000,
+    }
+    with rig.fault(case):
+        return run_go(spec).rate
+
+
+def _told(point: SweepPoint, elapsed: float) -> str:
+    return (
+        f"{elapsed:5.0f} s  {point.case!s:<19}p99 {point.calls.latency_ms['p99'] or 0:7.1f} ms, "
+        f"{sum(point.calls.failed)} calls failed, {point.elections} elections, {point.leases_lost} leases lost"
+    )
