@@ -27,6 +27,7 @@ _ONLY_IF_ASKED = {
     "cutovers": "cutovers",
     "kubernetes": "kubernetes",
     "sources": "sources",
+    "systemd": "systemd",
 }
 
 

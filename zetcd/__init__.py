@@ -6,6 +6,7 @@ Programs
     operator       the Kubernetes operator
     backup         the engine of `zetcd backup`             offline  work on a stopped member's files
     standby        follows another cluster, and takes over from it
+    setup          `zetcd init` and `join`: keys, configuration and units of a machine
 
 One node
     supervisor     starts, restarts and stops the actors; supervision decides when

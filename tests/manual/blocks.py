@@ -16,8 +16,8 @@ DOCS = Path(__file__).parents[2] / "docs"
 #: Page and chapter, in the order of typing. ``None`` stands for the page's chapters that are not named here.
 ORDER = (
     ("operations.md", "Install"),
-    ("security.md", "TLS"),
-    ("operations.md", "Start"),
+    ("own-authority.md", "TLS"),
+    ("own-authority.md", "Start"),
     ("security.md", None),
     ("backups.md", None),
     ("backups.md", "Restore everything"),

@@ -57,6 +57,9 @@ def have_an_etcd(cluster: dict[str, Machine], directory: Path) -> None:
             machine.copy(Path(path), f"/usr/local/bin/{name}")
     type_block(cluster, CHAPTERS["Install"][1])
     first.run(f"mkdir made; cd made; ../deploy/make-certificates client {' '.join(cluster)}")
+    first.run("cd made; ../deploy/make-certificates --peer node4")
+    for made in ("peer-ca.crt", "node4.peer.crt", "node4.peer.key"):
+        cluster["node4"].copy(first.path(f"{HOME}/made/{made}"), f"/etc/zetcd/{made}")
     for name, machine in cluster.items():
         files = {"ca.crt": "ca.crt"}
         for end in ("crt", "key"):

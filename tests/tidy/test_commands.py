@@ -5,7 +5,7 @@ from __future__ import annotations
 import re
 from pathlib import Path
 
-from tests.manual.blocks import DOCS, operators_chapters, standby_chapters
+from tests.manual.blocks import DOCS, chapters, operators_chapters, standby_chapters
 from tests.manual.commands import commands_in, texts_of
 
 ROOT = Path(__file__).parents[2]
@@ -22,8 +22,9 @@ ELSEWHERE = {
 
 def typed():
     """Return the commands of the manual's blocks, of its units, and of what tests/manual types besides."""
-    chapters = [*operators_chapters().values(), *standby_chapters().values()]
-    texts = [block.script for blocks in chapters for block in blocks]
+    setup = chapters((DOCS / "setup.md").read_text())
+    pages = [*setup.values(), *operators_chapters().values(), *standby_chapters().values()]
+    texts = [block.script for blocks in pages for block in blocks]
     scripts = [*ROOT.glob("tests/manual/on_call*.sh"), ROOT / "deploy/zetcd-backup"]
     texts += [each.read_text() for each in (*scripts, *ROOT.glob("deploy/*.service"))]
     texts += texts_of(ROOT / "tests/manual/test_manual.py")

@@ -5,6 +5,7 @@ How it works
 
     supervise   one node until it is told to stop; `zetcd etcd` ends here too
     local       a cluster on this machine, shown by `local_view`; `demo` tries it
+    setup       init, join, grant, renew and rotate, by `zetcd.setup`
     status      the processes of a running node
     check       what a stopped member keeps, by `zetcd.offline.check`
     backup      an archive of a member's log, and restoring from it, as a package of its own

@@ -32,6 +32,10 @@ _LAZY_COMMANDS: Final = {
     "standby": ("zetcd.commands.standby.commands", "standby_group"),
     "status": ("zetcd.commands.status", "status_command"),
     "wal": ("zetcd.commands.wal_dump", "wal_group"),
+    **{
+        name: ("zetcd.commands.setup", f"{name}_command")
+        for name in ("grant", "init", "join", "renew", "rotate")
+    },
 }
 _FILE: Final = click.Path(path_type=Path, dir_okay=False)
 _DIRECTORY: Final = click.Path(path_type=Path, file_okay=False)

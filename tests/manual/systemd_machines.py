@@ -1,0 +1,106 @@
+"""Machines like those of `machines`, whose first process is a real systemd.
+
+It gets its own /dev and control group, read-only kernel settings, and no unit but the journal. So it changes nothing
+outside the machine.
+"""
+
+from __future__ import annotations
+
+import os
+import subprocess
+from pathlib import Path
+
+from tests.integration.cluster import wait_until
+from tests.manual.machines import HOME, Machine, why_not
+
+_SYSTEMD = Path("/lib/systemd/systemd")
+_BOOT = f"""
+set -eu
+mount --make-rprivate /
+mount -t overlay overlay -o "lowerdir=/,upperdir=$PWD/upper,workdir=$PWD/work" root
+cd root
+mount -t proc proc proc
+mount --bind -o ro proc/sys proc/sys
+mount -t sysfs -o ro sysfs sys
+mount -t cgroup2 cgroup2 sys/fs/cgroup
+for each in dev run etc/systemd/system etc/profile.d; do mount -t tmpfs -o mode=755 tmpfs $each; done
+mount -t tmpfs tmpfs tmp
+cp -a /dev/{{null,zero,random,urandom}} dev/
+mkdir -p mnt/outside opt/zetcd
+mount --bind "$INSTALLATION" opt/zetcd
+pivot_root . mnt/outside
+umount -l /mnt/outside
+hostname "$NAME"
+mkdir "$HOME"
+cd /etc/systemd/system
+cp /lib/systemd/system/systemd-journald.{{service,socket}} .
+for each in sysinit basic timers multi-user; do echo '[Unit]' >$each.target; done
+printf '[Unit]\\nWants=systemd-journald.service\\n' >default.target
+echo ready
+exec setpriv --bounding-set=-sys_time,-sys_module,-sys_boot,-audit_control,-syslog env -i container=test \\
+  SYSTEMD_UNIT_PATH=/etc/systemd/system SYSTEMD_GENERATOR_PATH=/none {_SYSTEMD} >/dev/null
+"""
+
+
+def _own_group() -> Path | None:
+    """Return the directory of this process's control group of version 2."""
+    mounts = [line.split() for line in Path("/proc/mounts").read_text().splitlines()]
+    own = Path("/proc/self/cgroup").read_text().partition("0::/")[2].strip()
+    return next((Path(each[1], own) for each in mounts if each[2] == "cgroup2"), None)
+
+
+def why_no_systemd() -> str | None:
+    """Return why such machines cannot run here; None if they can."""
+    group = _own_group()
+    if not _SYSTEMD.exists() or group is None or not os.access(group, os.W_OK):
+        return "needs systemd, and a writable control group of version 2"
+    return why_not()
+
+
+class SystemdMachine(Machine):
+    """A machine that shares ``installation`` with the others, as its /opt/zetcd."""
+
+    def __init__(self, name: str, directory: Path, installation: Path) -> None:
+        self.name = name
+        for part in ("upper", "work", "root"):
+            (directory / part).mkdir(parents=True)
+        self._group = _own_group() / f"zetcd-test-{directory.name}"
+        self._group.mkdir()
+        enter = (
+            'echo $$ >"$0/cgroup.procs" && exec unshare -mnuipC --fork --kill-child bash -c "$1"'
+        )
+        self._holder = subprocess.Popen(
+            ["bash", "-c", enter, self._group, _BOOT],
+            cwd=directory,
+            env=os.environ | {"NAME": name, "HOME": HOME, "INSTALLATION": str(installation)},
+            stdin=subprocess.DEVNULL,
+            stdout=subprocess.PIPE,
+            text=True,
+        )
+        try:
+            assert self._holder.stdout.readline() == "ready\n", "the machine does not boot"
+            holder = self._holder.pid
+            self.pid = int(Path(f"/proc/{holder}/task/{holder}/children").read_text())
+            probe = "test -d /run/systemd/system && systemctl is-active default.target"
+            wait_until(lambda: self.type(probe)[0] == 0, "systemd has started")
+        except BaseException:
+            self.power_off()
+            raise
+        self.copy(Path(__file__).with_name("scp.sh"), "/usr/local/sbin/scp")
+        self.run("chmod 755 /usr/local/sbin/scp")
+
+    def plug_into(self, switch: Machine, address: str) -> None:
+        """Connect this machine to the bridge ``lan`` of another one."""
+        script = f"""
+ip link add to{self.pid} type veth peer name lan netns /proc/{self.pid}/ns/net
+ip link set to{self.pid} master lan up"""
+        entering = ["nsenter", f"--target={switch.pid}", "--net"]
+        subprocess.run([*entering, "bash", "-euc", script], check=True)
+        self.run(f"ip addr add {address}/24 dev lan; ip link set lan up")
+
+    def power_off(self) -> None:
+        super().power_off()
+        events = self._group / "cgroup.events"
+        wait_until(lambda: "populated 0" in events.read_text(), "its processes have ended")
+        for directory, _, _ in os.walk(self._group, topdown=False):
+            Path(directory).rmdir()

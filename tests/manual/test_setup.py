@@ -1,0 +1,242 @@
+"""Types docs/setup.md on three machines with a real systemd, through two years and the loss of every machine.
+
+The tests are the chapters of one story, and run in order: `make test-setup`.
+"""
+
+from __future__ import annotations
+
+import json
+import shutil
+import tempfile
+from concurrent.futures import ThreadPoolExecutor
+from pathlib import Path
+
+import pytest
+
+from bench.peers.build import build_program
+from tests.integration.cluster import wait_until
+from tests.manual.blocks import DOCS, chapters
+from tests.manual.machines import HOME, deliver
+from tests.manual.systemd_machines import SystemdMachine, why_no_systemd
+from tests.manual.test_manual import MEMBERS, ROOT
+from tests.manual.test_roll_back import send_wheel
+
+pytestmark = [pytest.mark.integration, pytest.mark.systemd, pytest.mark.timeout(1200)]
+
+CHAPTERS = chapters((DOCS / "setup.md").read_text())
+ADDRESSES = {"vault": "10.0.0.9", "node1": "10.0.0.1", "node2": "10.0.0.2", "node3": "10.0.0.3"}
+SERVE_S3 = """
+cat >serve.py <<END
+from s3_server import S3Server
+class Server(S3Server):
+    def server_bind(self):
+        self.socket.bind(("10.0.0.9", 9000))
+Server().serve_forever()
+END
+setsid python3 serve.py >/dev/null 2>&1 &
+"""
+SHOP = "zetcdctl --endpoints https://node1:2379,https://node2:2379,https://node3:2379"
+SHOP += " --cacert shop/ca.crt --cert shop/client.crt --key shop/client.key --command-timeout 30s"
+
+
+def bucket(key: str) -> str:
+    variables = "AWS_ENDPOINT_URL=http://10.0.0.9:9000 AWS_REGION=test"
+    return f"export {variables} AWS_ACCESS_KEY_ID={key} AWS_SECRET_ACCESS_KEY=secret-{key}\n"
+
+
+class Site(dict):
+    """The machines by name. ``vault`` has the bridge and the bucket."""
+
+    def __init__(self, directory: Path) -> None:
+        self.directory = directory
+        self.days_ahead = 0
+        (directory / "installation").mkdir()
+
+    def new_machine(self, name: str) -> SystemdMachine:
+        if name in self:
+            self.pop(name).power_off()
+        disk = Path(tempfile.mkdtemp(dir=self.directory))
+        machine = self[name] = SystemdMachine(name, disk, self.directory / "installation")
+        hosts = "".join(f"{address} {host}\n" for host, address in ADDRESSES.items())
+        machine.path("/etc/hosts").write_text(f"127.0.0.1 localhost\n{hosts}")
+        if name == "vault":
+            machine.run("ip link add lan address 02:00:00:00:00:09 up type bridge")
+            machine.run(f"ip addr add {ADDRESSES[name]}/24 dev lan")
+        else:
+            machine.plug_into(self["vault"], ADDRESSES[name])
+            machine.run(CHAPTERS["Prepare the machines"][0].script.splitlines()[-1])
+            set_clock(machine, self.days_ahead)
+        return machine
+
+    def type(self, blocks, before: str = "") -> None:
+        for block in blocks:
+            groups = {"": MEMBERS[:1], "others": MEMBERS[1:], "each": MEMBERS}
+            for name in groups.get(block.where, [block.where]):
+                print(self[name].run(before + block.script))
+                deliver(self, self[name].path("/run"))
+
+    def members(self) -> str:
+        return self["node1"].run("zetcdctl member list")
+
+    def assert_healthy(self) -> None:
+        verdict = json.loads(self["node1"].run("zetcdctl status --wait 2m -w json 2>/dev/null"))
+        assert (verdict["status"], verdict["voters"]) == ("healthy", 3)
+        for name in MEMBERS:
+            assert self[name].run("zetcdctl get greeting --print-value-only") == "hello\n"
+            self[name].run(
+                "for u in zetcd{,-archive,-renew.timer}; do systemctl is-active $u; done"
+            )
+
+
+def set_clock(machine: SystemdMachine, days: int) -> None:
+    """Shift the clock of the shells and services that start from now on."""
+    if days:
+        library = next(Path("/usr/lib").glob("*/faketime/libfaketime.so.1"))
+        variables = f"LD_PRELOAD={library} FAKETIME=+{days}d FAKETIME_DISABLE_SHM=1 NO_FAKE_STAT=1"
+        machine.run(f"systemctl set-environment {variables}")
+        machine.path("/etc/profile.d/clock.sh").write_text(f"export {variables}\n")
+
+
+@pytest.fixture(scope="module")
+def site(packages):
+    if (reason := why_no_systemd()) is not None:
+        pytest.skip(reason)
+    site = Site(Path(tempfile.mkdtemp(prefix="zetcd-setup-")))
+    try:
+        vault = site.new_machine("vault")
+        vault.copy(packages, "/srv/packages")
+        vault.copy(ROOT / "tests/s3_server.py", f"{HOME}/s3_server.py")
+        vault.run(SERVE_S3)
+        send_wheel(site, ROOT, site.directory / "wheel")
+        offline = "export PIP_NO_INDEX=1 PIP_FIND_LINKS=/srv/packages\n"
+        vault.run(offline + CHAPTERS["Prepare the machines"][0].script)
+        for name in MEMBERS:
+            site.new_machine(name)
+        site["node1"].copy(Path(build_program("etcdctl")), "/usr/local/bin/etcdctl")
+        yield site
+    finally:
+        for machine in site.values():
+            print(
+                machine.name, machine.type("journalctl -o cat | grep -v '\"info\"' | tail -30")[1]
+            )
+            machine.power_off()
+        shutil.rmtree(site.directory, ignore_errors=True)
+
+
+def test_init_after_a_dry_run_and_after_kills(site):
+    first, init = site["node1"], "zetcd init --archive s3://backups/zetcd"
+    assert "would run systemctl start" in first.run(f"{bucket('one')}{init} --dry-run")
+    first.run("test ! -e /etc/zetcd && ! id zetcd")
+    for step in ("recovery.secret", "peer.crt", "make the data", "run chown", "systemctl enable"):
+        kill = f"coproc {{ exec {init}; }}; grep -qm1 '{step}' <&$COPROC; kill -9 $COPROC_PID; wait"
+        first.type(bucket("one") + kill)
+    site.type(CHAPTERS["Start the cluster"][:1], bucket("one"))
+
+
+@pytest.mark.parametrize(
+    ("name", "fault", "undo", "cause"),
+    [
+        ("node2", "ip rule add dport 2379 prohibit", "ip rule del prohibit", "open port 2379"),
+        ("node2", "ip rule add dport 2380 prohibit", "ip rule del prohibit", "cannot reach node1"),
+        ("node1", "sed -i s/node2/x2/ /etc/hosts", "sed -i s/x2/node2/ /etc/hosts", "node1 cannot"),
+    ],
+)
+def test_a_network_fault_is_named_and_changes_nothing(site, name, fault, undo, cause):
+    before = site.members()
+    site[name].run(fault)
+    code, said = site["node2"].type("zetcd join join.secret")
+    site[name].run(undo)
+    assert (code, cause in said) == (11, True), said
+    assert site.members() == before
+    assert not site["node2"].path("/etc/zetcd").exists()
+
+
+def test_two_machines_join_at_once_after_kills(site):
+    for step in ("check that the members", "server.key", "promote node2"):
+        join = "coproc { exec zetcd join join.secret; }"
+        site["node2"].type(f"{join}; grep -qm1 '{step}' <&$COPROC; kill -9 $COPROC_PID; wait")
+    _, join, *rest = CHAPTERS["Start the cluster"]
+    with ThreadPoolExecutor() as pool:
+        print(*pool.map(lambda name: site[name].run(join.script), MEMBERS[1:]))
+    site.type(rest)
+    site.assert_healthy()
+
+
+def test_the_members_user_reads_no_signing_key(site):
+    for name in MEMBERS:
+        find = "setpriv --reuid zetcd --regid zetcd --clear-groups find /etc/zetcd ! -readable"
+        hidden = {Path(each).name for each in site[name].run(find).split()}
+        assert hidden == {"join.secret", "archive.env", "root.crt", "root.key", "root.env"}
+        site[name].run("! grep -rs AGE-SECRET /etc/zetcd /etc/systemd/system")
+        site[name].run("! grep -rs hello /var/lib/zetcd /run/zetcd")
+
+
+def test_an_application_connects_with_both_protocols(site):
+    site.type(CHAPTERS["Give an application access"])
+    assert "permission denied" in site["node1"].type(f"{SHOP} get greeting")[1]
+
+
+def test_the_first_member_refills_after_the_loss_of_its_data(site):
+    site["node1"].run("systemctl stop zetcd; rm -r /var/lib/zetcd/data; systemctl start zetcd")
+    site.assert_healthy()
+
+
+def test_the_machines_return_after_two_years(site):
+    site.days_ahead = 730
+    for name in MEMBERS:
+        site[name].run("systemctl stop zetcd zetcd-archive")
+        set_clock(site[name], site.days_ahead)
+        site[name].run("! openssl x509 -checkend 0 -in /etc/zetcd/peer.crt")
+    for name in MEMBERS:
+        site[name].run("systemctl start --no-block multi-user.target")
+    site.assert_healthy()
+    site.type(CHAPTERS["Renewal of certificates"])
+    site.type(CHAPTERS["Give an application access"][::2])
+    site["node1"].run(f"{SHOP} get /shop/open")
+
+
+def test_a_lost_machine_is_replaced(site):
+    site["node1"].copy(site["node3"].path("/etc/zetcd"), f"{HOME}/old")
+    site.new_machine("node3")
+    site.type(CHAPTERS["Replace a lost machine"])
+    site.assert_healthy()
+
+
+def test_keys_are_rotated_while_an_application_writes(site):
+    first = site["node1"]
+    writer = f"until [ -e stop ]; do {SHOP} put /shop/n $((++n)) >/dev/null; done; echo $n"
+    with ThreadPoolExecutor() as pool:
+        writes = pool.submit(first.type, f"n=0; {writer}", 1000)
+        try:
+            site.type(CHAPTERS["Replace the authorities and keys"], bucket("two"))
+        finally:
+            first.run("touch stop")
+    assert writes.result() == (0, first.run("zetcdctl get /shop/n --print-value-only"))
+    site.assert_healthy()
+    old = "zetcdctl --endpoints https://node2:2379 --cacert /etc/zetcd/ca.crt"
+    assert first.type(f"{old} --cert old/root.crt --key old/root.key get greeting")[0] != 0
+    site["node3"].run("grep secret-two /etc/zetcd/archive.env")
+
+
+def test_all_machines_are_lost_and_restored(site):
+    first, vault = site["node1"], site["vault"]
+    first.copy(vault.path(f"{HOME}/recovery.secret"), f"{HOME}/recovery.secret")
+    first.run(f"{SHOP} put /shop/last word")
+    keys = "--identity recovery.secret --encryption-key-file /etc/zetcd/disk.keys"
+    first.run(f"{bucket('two')}zetcd backup prove s3://backups/zetcd --wait 2m {keys}")
+    vault.copy(first.path(f"{HOME}/shop"), f"{HOME}/shop")
+    for name in MEMBERS:
+        site.new_machine(name)
+    for each in ("recovery.secret", "shop"):
+        site["node1"].copy(vault.path(f"{HOME}/{each}"), f"{HOME}/{each}")
+    site.type(CHAPTERS["Restore the cluster"], bucket("three"))
+    site.assert_healthy()
+    assert site["node1"].run(f"{SHOP} get /shop/last --print-value-only") == "word\n"
+
+
+def test_an_archive_in_a_directory_with_an_awkward_name(site):
+    site.type(CHAPTERS["Without root or systemd"])
+    vault, archive = site["vault"], "'/srv/a b$c%d'"
+    vault.run(f"umask 077; mkdir {archive}; zetcd init --archive {archive}; zetcdctl put a b")
+    mark = f"zetcd backup mark {archive} first --wait 1m"
+    wait_until(lambda: vault.type(mark)[0] == 0, "the archive has the key")

@@ -1,0 +1,128 @@
+"""Derives a machine's certificates and key files from the cluster's secret.
+
+A certificate is renewed for the key that it has, so a renewal replaces one file and the pair always matches.
+Certificates of an authority that the administrator has brought are left alone.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterable
+from pathlib import Path
+from typing import Final
+from urllib.parse import urlsplit
+
+from cryptography import x509
+
+from zetcd.config import Config
+from zetcd.keys import authority
+from zetcd.keys.authority import Subject, certificate_pem, common_name_of
+from zetcd.setup.host import Host, Readers
+from zetcd.setup.report import SetupError
+from zetcd.setup.secret import DAY_SECONDS, Authority, ClusterSecret
+
+_VALID_SECONDS: Final = 90 * DAY_SECONDS
+#: The remaining time at which a certificate is renewed; long before the alert, which fires at 14 days.
+_RENEW_SECONDS: Final = 60 * DAY_SECONDS
+
+
+def write_credentials(host: Host, secret: ClusterSecret, config: Config, now: float) -> None:
+    """Bring all derived files up to date. What is trusted changes before what is presented."""
+    directory, trusted = host.directory, secret.generations
+    token_keys = (authority.load_key(each.token_key.encode()) for each in trusted)
+    files = {
+        "ca.crt": _trust(directory / "ca.crt", secret, (e.clients for e in trusted)),
+        "peer-ca.crt": _trust(directory / "peer-ca.crt", secret, (e.members for e in trusted)),
+        "token.pub": b"".join(map(authority.public_key_pem, token_keys)).decode(),
+        "token.key": secret.presented.token_key,
+        "members.pub": "".join(each.native_public for each in trusted),
+        "members.key": secret.presented.native_secret,
+        "disk.keys": _disk_keys(directory / "disk.keys", secret),
+    }
+    for name, content in files.items():
+        host.write(directory / name, content, Readers.MEMBER)
+    renew_certificates(host, secret, config, now)
+
+
+def renew_certificates(host: Host, secret: ClusterSecret, config: Config, now: float) -> None:
+    """Issue each certificate that is missing, is due, or no longer fits the configuration."""
+    clients, members = secret.presented.clients, secret.presented.members
+    served = _hosts(config.advertise_client_urls) | {"localhost", "127.0.0.1", "::1"}
+    peer = Subject(config.name, sorted(_hosts(config.initial_advertise_peer_urls)))
+    # The member's user can read the server's key, so that certificate must not log in.
+    server = Subject("zetcd member", sorted(served), is_client=False)
+    for name, issuer, subject, readers in (
+        ("peer", members, peer, Readers.MEMBER),
+        ("server", clients, server, Readers.MEMBER),
+        ("root", clients, Subject("root"), Readers.ADMINISTRATOR),
+    ):
+        path = host.directory / f"{name}.crt"
+        present = next(iter(_certificates(path)), None)
+        if present is not None and not _is_ours(present, secret):
+            continue
+        key = private_key(host, path.with_suffix(".key"), readers)
+        fresh = authority.issue(issuer.pair(), subject, key, now, now + _VALID_SECONDS).certificate
+        if present is None or _is_outdated(present, fresh, now):
+            host.write(path, certificate_pem(fresh).decode(), readers)
+    profile = client_variables(config.advertise_client_urls[:1], host.directory, "root")
+    host.write(host.directory / "root.env", environment_text(profile), Readers.ADMINISTRATOR)
+
+
+def private_key(host: Host, path: Path, readers: Readers) -> authority.PrivateKey:
+    """Return the key in a file, which is made if it does not exist."""
+    if path.exists():
+        try:
+            return authority.load_key(path.read_bytes())
+        except ValueError:
+            raise SetupError(f"{path} holds no usable key: move it away to get a new one") from None
+    key = authority.new_key()
+    host.write(path, authority.key_pem(key).decode(), readers)
+    return key
+
+
+def client_variables(endpoints: Iterable[str], directory: Path, name: str) -> dict[str, str]:
+    """Return the environment with which etcdctl and zetcdctl present the certificate ``name``."""
+    return {
+        "ETCDCTL_ENDPOINTS": ",".join(endpoints),
+        "ETCDCTL_CACERT": str(directory / "ca.crt"),
+        "ETCDCTL_CERT": str(directory / f"{name}.crt"),
+        "ETCDCTL_KEY": str(directory / f"{name}.key"),
+    }
+
+
+def environment_text(variables: dict[str, str]) -> str:
+    """Return a file of variables that a shell and systemd read alike."""
+    escapes = {ord(each): f"\\{each}" for each in '\\"$`'}
+    return "".join(f'{name}="{value.translate(escapes)}"\n' for name, value in variables.items())
+
+
+def _hosts(urls: Iterable[str]) -> set[str]:
+    return {host for url in urls if (host := urlsplit(url).hostname)}
+
+
+def _certificates(path: Path) -> list[x509.Certificate]:
+    try:
+        return x509.load_pem_x509_certificates(path.read_bytes())
+    except (FileNotFoundError, ValueError):
+        return []
+
+
+def _is_ours(certificate: x509.Certificate, secret: ClusterSecret) -> bool:
+    return common_name_of(certificate.issuer).startswith(secret.label)
+
+
+def _is_outdated(present: x509.Certificate, fresh: x509.Certificate, now: float) -> bool:
+    begins, due = present.not_valid_before_utc, authority.expiry(present) - _RENEW_SECONDS
+    # The extensions identify the key, the authority and the hosts.
+    is_same = present.subject == fresh.subject and [*present.extensions] == [*fresh.extensions]
+    return not (is_same and begins.timestamp() <= now < due)
+
+
+def _trust(path: Path, secret: ClusterSecret, ours: Iterable[Authority]) -> str:
+    added = (certificate_pem(each) for each in _certificates(path) if not _is_ours(each, secret))
+    return "".join(each.certificate for each in ours) + b"".join(added).decode()
+
+
+def _disk_keys(path: Path, secret: ClusterSecret) -> str:
+    """Return the file with the missing keys on top. No line is ever removed: data may need it."""
+    present = path.read_text() if path.exists() else ""
+    return "".join(f"{each}\n" for each in secret.disk_keys if each not in present) + present

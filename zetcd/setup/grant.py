@@ -1,0 +1,142 @@
+"""``zetcd grant``: gives an application a user, a role for its prefix, and a directory of credentials.
+
+Clients of the etcd API log in with a certificate. Native clients encrypt with the members' key and log in with a
+password. Both name a user in the store, so a grant and its revocation change no file on any member.
+"""
+
+from __future__ import annotations
+
+import secrets
+import time
+from collections.abc import Sequence
+from datetime import UTC, datetime
+from pathlib import Path
+from typing import NamedTuple
+
+from zetcd.client import Client
+from zetcd.client.requests import prefix_end
+from zetcd.errors import ExitCode
+from zetcd.keys import authority
+from zetcd.messages.auth import Permission, PermissionType
+from zetcd.messages.cluster import Member
+from zetcd.setup import admin
+from zetcd.setup.credentials import client_variables, environment_text, private_key
+from zetcd.setup.host import Host, Readers
+from zetcd.setup.member_config import check_name, native_url
+from zetcd.setup.report import SetupError, say
+from zetcd.setup.rotate import require_begun
+from zetcd.setup.secret import DAY_SECONDS, ClusterSecret, Stage, own_secret
+
+#: The file that says whose credentials a directory holds.
+_OWNER_FILE = "owner"
+
+
+class Grant(NamedTuple):
+    """The access that an application is to get."""
+
+    name: str
+    prefix: bytes
+    is_read_only: bool
+    days: int
+    directory: Path
+
+    @property
+    def permission(self) -> Permission:
+        """The permission of its role."""
+        kind = PermissionType.READ if self.is_read_only else PermissionType.READWRITE
+        return Permission(kind, self.prefix, prefix_end(self.prefix))
+
+
+def grant(host: Host, order: Grant) -> None:
+    """Give the access, or renew its certificate."""
+    check_name("NAME", order.name)
+    if not order.prefix:
+        raise SetupError("--prefix is empty, must be a prefix such as /shop/", ExitCode.USAGE)
+    secret, output = own_secret(host), Host(order.directory, is_system=False)
+    with admin.connected(secret) as client, output.locked():
+        members = client.member_list().members
+        if secret.stage is Stage.BEGIN:
+            require_begun(secret, members)
+        has_user = order.name in client.user_list().users
+        has_role = order.name in client.role_list().roles
+        _check_name_is_free(client, order, has_user=has_user, has_role=has_role)
+        _claim(output, f"{order.name} at {secret.label}\n")
+        # The user comes first, so a role without its user means that the access was revoked.
+        if not has_user:
+            client.user_add(order.name, _new_password(output))
+        if not has_role:
+            client.role_add(order.name)
+        wanted = order.permission
+        client.role_grant_permission(order.name, wanted.type, wanted.key, wanted.range_end)
+        client.user_grant_role(order.name, order.name)
+        expires = _write_files(output, secret, order, members)
+    _conclude(order, members, expires)
+
+
+def _check_name_is_free(client: Client, order: Grant, *, has_user: bool, has_role: bool) -> None:
+    """Refuse a name unless it is new, or this command has made it for the same access."""
+    name = order.name
+    if has_role and not has_user:
+        raise SetupError(
+            f"there is a role {name} without its user, as after a revocation. "
+            "A new user of that name would make its old certificates valid again: choose another name"
+        )
+    if not has_user:
+        return
+    permissions = client.role_get(name).permissions if has_role else ()
+    is_unfinished = not permissions and (order.directory / _OWNER_FILE).exists()
+    if name == "root" or not (order.permission in permissions or is_unfinished):
+        raise SetupError(
+            f"the name {name} is in use with other permissions: choose another one, "
+            "or change them with zetcdctl role grant-permission"
+        )
+
+
+def _claim(output: Host, owner: str) -> None:
+    file = output.directory / _OWNER_FILE
+    is_own = file.exists() and file.read_bytes() == owner.encode()
+    if not is_own and any(output.directory.glob("[!.]*")):
+        raise SetupError(f"{output.directory} holds other files: name a new directory with --out")
+    output.write(file, owner, Readers.ADMINISTRATOR)
+
+
+def _new_password(output: Host) -> str:
+    password = secrets.token_hex(24)
+    output.write(output.directory / "password", password, Readers.ADMINISTRATOR)
+    return password
+
+
+def _write_files(
+    output: Host, secret: ClusterSecret, order: Grant, members: Sequence[Member]
+) -> float:
+    """Write the credentials, and return when the certificate expires."""
+    key = private_key(output, output.directory / "client.key", Readers.ADMINISTRATOR)
+    issuer, now = secret.newest.clients.pair(), time.time()
+    expires = min(now + order.days * DAY_SECONDS, authority.expiry(issuer.certificate))
+    issued = authority.issue(issuer, authority.Subject(order.name), key, now, expires)
+    variables = client_variables(admin.client_urls(members), Path(), "client")
+    for name, content in {
+        "ca.crt": admin.client_authorities(secret.generations),
+        "client.crt": authority.certificate_pem(issued.certificate).decode(),
+        "members.pub": "".join(each.native_public for each in secret.generations),
+        "client.env": environment_text(variables),
+    }.items():
+        output.write(output.directory / name, content, Readers.ADMINISTRATOR)
+    return expires
+
+
+def _conclude(order: Grant, members: Sequence[Member], expires: float) -> None:
+    verb = "read" if order.is_read_only else "read and write"
+    has_password = (order.directory / "password").exists()
+    password = "the file password" if has_password else "the password of the first grant"
+    say(
+        f"\nThe user {order.name} may {verb} the keys below {order.prefix.decode(errors='replace')!r}. "
+        f"Give {order.directory} to the application.\n"
+        f"  etcd's clients: {','.join(admin.client_urls(members))}\n"
+        "    with ca.crt, client.crt and client.key\n"
+        f"  native clients: {','.join(map(native_url, admin.client_urls(members)))}\n"
+        f"    with members.pub, the user {order.name} and {password}\n"
+        f"The certificate expires on {datetime.fromtimestamp(expires, UTC):%Y-%m-%d}; "
+        "repeat this command to renew it. The password does not expire.\n"
+        f"To revoke both: zetcdctl user delete {order.name}"
+    )

@@ -1,0 +1,211 @@
+"""Knows the places on a machine, and makes every change to it: files, the system user, and services.
+
+In a dry run, each change is printed instead.
+"""
+
+from __future__ import annotations
+
+import fcntl
+import os
+import pwd
+import shlex
+import subprocess
+import sys
+from collections.abc import Iterator, Mapping
+from contextlib import contextmanager
+from dataclasses import dataclass
+from enum import IntEnum
+from pathlib import Path
+from typing import Final
+
+from zetcd.errors import ExitCode
+from zetcd.runtime.files.durable import OSFileSystem
+from zetcd.setup.report import SetupError, say
+
+#: The system user that runs the member and the archiver.
+USER: Final = "zetcd"
+_UNITS: Final = Path("/etc/systemd/system")
+#: Enough for a member that replays a large log at its start.
+_COMMAND_SECONDS: Final = 900
+_PROGRESS_SECONDS: Final = 15
+
+
+class Readers(IntEnum):
+    """Who may read a file, as its mode."""
+
+    ADMINISTRATOR = 0o600
+    MEMBER = 0o640
+    EVERYBODY = 0o644
+
+
+class Busy(SetupError):
+    """Another command is changing this machine."""
+
+
+@dataclass(frozen=True)
+class Host:
+    """One machine, or with ``--dir`` one directory."""
+
+    #: Directory of the configuration and the keys.
+    directory: Path
+    #: Whether systemd runs the member, as the system user.
+    is_system: bool
+    is_dry_run: bool = False
+
+    @classmethod
+    def of(cls, directory: Path | None, *, is_dry_run: bool = False) -> Host:
+        """Return the place that ``--dir`` names, or else the machine itself."""
+        if directory is not None:
+            if not str(directory.resolve()).isprintable() or "," in str(directory.resolve()):
+                # The setting auth-token separates paths by commas.
+                text = f"--dir is {str(directory)!r}, must be a printable path without a comma"
+                raise SetupError(text, ExitCode.USAGE)
+            return cls(directory.resolve(), is_system=False, is_dry_run=is_dry_run)
+        if os.geteuid() != 0 or not Path("/run/systemd/system").is_dir():
+            lacking = "root" if os.geteuid() else "a running systemd"
+            text = f"this command needs {lacking}. Without that, use --dir DIRECTORY"
+            raise SetupError(text, ExitCode.USAGE)
+        return cls(Path("/etc/zetcd"), is_system=True, is_dry_run=is_dry_run)
+
+    @property
+    def config_file(self) -> Path:
+        """The member's configuration."""
+        return self.directory / "config.toml"
+
+    @property
+    def secret_file(self) -> Path:
+        """The file with the cluster's keys."""
+        return self.directory / "join.secret"
+
+    @property
+    def recovery_file(self) -> Path:
+        """Where ``init`` leaves the recovery file, for the administrator to take away."""
+        return self.directory / "recovery.secret"
+
+    @property
+    def data_dir(self) -> Path:
+        """The data directory of a new configuration."""
+        return Path("/var/lib/zetcd/data") if self.is_system else self.directory / "data"
+
+    def command(self, *arguments: str) -> str:
+        """Return how to type a set-up command for this place."""
+        place = () if self.is_system else ("--dir", str(self.directory))
+        return shlex.join(("zetcd", *arguments, *place))
+
+    @contextmanager
+    def locked(self) -> Iterator[None]:
+        """Keep other set-up commands out; raises `Busy`. A command that writes nothing leaves no directory."""
+        if self.is_dry_run:
+            yield
+            return
+        is_new = not self.directory.exists()
+        self.directory.mkdir(mode=0o700, parents=True, exist_ok=True)
+        descriptor = os.open(self.directory, os.O_RDONLY)
+        try:
+            fcntl.flock(descriptor, fcntl.LOCK_EX | fcntl.LOCK_NB)
+        except BlockingIOError:
+            os.close(descriptor)
+            raise Busy(f"another zetcd command is changing {self.directory}: wait for it") from None
+        try:
+            yield
+        finally:
+            if is_new and not any(self.directory.iterdir()):
+                self.directory.rmdir()
+            os.close(descriptor)
+
+    def will(self, change: str) -> bool:
+        """Announce a change, and return whether to make it."""
+        say(f"  would {change}" if self.is_dry_run else f"  {change}")
+        return not self.is_dry_run
+
+    def write(self, path: Path, content: str, readers: Readers) -> None:
+        """Replace a file atomically and durably, unless it has this content already."""
+        if path.exists() and path.read_bytes() == content.encode():
+            return
+        if not self.will(f"write {path}"):
+            return
+        partial = path.with_name(f".{path.name}.partial")
+        partial.unlink(missing_ok=True)
+        with os.fdopen(os.open(partial, os.O_WRONLY | os.O_CREAT | os.O_EXCL, 0o600), "wb") as file:
+            if self.is_system:
+                if readers is Readers.MEMBER:
+                    os.fchown(file.fileno(), 0, pwd.getpwnam(USER).pw_gid)
+                os.fchmod(file.fileno(), readers)
+            file.write(content.encode())
+            file.flush()
+            os.fsync(file.fileno())
+        partial.replace(path)
+        OSFileSystem().sync_directory(str(path.parent))
+
+    def create(self, path: Path, content: str, readers: Readers) -> None:
+        """Write a file that the administrator may edit; one that exists is kept."""
+        if not path.exists():
+            self.write(path, content, readers)
+        elif path.read_bytes() != content.encode():
+            say(f"  keep {path}, which differs from the default")
+
+    def make_user(self, preferred_id: int = 0) -> None:
+        """Make the system user, with ``preferred_id`` if that is free, and let it enter the directory."""
+        if not self.is_system:
+            return
+        users = pwd.getpwall()
+        if all(each.pw_name != USER for each in users):
+            is_free = all(each.pw_uid != preferred_id for each in users)
+            options = ["--system", "--user-group", "--shell", "/usr/sbin/nologin"]
+            options += ["--uid", str(preferred_id)] if is_free else []
+            self.run("useradd", *options, "--home-dir", str(self.data_dir.parent), USER)
+        if not self.is_dry_run:
+            os.chown(self.directory, 0, pwd.getpwnam(USER).pw_gid)
+            self.directory.chmod(0o750)
+
+    def give_to_member(self, directory: Path) -> None:
+        """Make the system user the owner of a directory that root has filled."""
+        if self.is_system and not self.is_dry_run and directory.stat().st_uid == 0:
+            self.run("chown", "-R", f"{USER}:", str(directory.resolve()))
+
+    def can_member_run(self, *command: str) -> bool:
+        """Return whether a command succeeds for the system user; True where there is no such user."""
+        if not self.is_system or self.is_dry_run:
+            return True
+        user = pwd.getpwnam(USER)
+        try:
+            subprocess.run(  # noqa: S603 - no shell reads the arguments
+                command, user=user.pw_uid, group=user.pw_gid, extra_groups=[],
+                cwd="/", capture_output=True, check=True, timeout=_COMMAND_SECONDS,
+            )  # fmt: skip
+        except (OSError, subprocess.SubprocessError):
+            return False
+        return True
+
+    def install_units(self, units: Mapping[str, str]) -> None:
+        """Write the units that do not exist yet, by file name, and enable all for the next boot."""
+        for name, text in units.items():
+            self.create(_UNITS / name, text, Readers.EVERYBODY)
+        self.run("systemctl", "daemon-reload")
+        self.run("systemctl", "enable", *units)
+
+    def run(self, *command: str) -> None:
+        """Run a program of the system; raises `SetupError` with its output if it fails."""
+        shown = shlex.join(command)
+        if not self.will(f"run {shown}"):
+            return
+        with subprocess.Popen(  # noqa: S603 - no shell reads the arguments
+            command, stdout=subprocess.PIPE, stderr=subprocess.STDOUT, text=True
+        ) as process:
+            for _ in range(_COMMAND_SECONDS // _PROGRESS_SECONDS):
+                try:
+                    output, _ = process.communicate(timeout=_PROGRESS_SECONDS)
+                except subprocess.TimeoutExpired:
+                    say(f"  still waiting for {shown}")
+                    continue
+                if process.returncode:
+                    raise SetupError(f"{shown} has failed: {output.strip()}")
+                return
+            process.kill()
+        raise SetupError(f"{shown} has not finished in {_COMMAND_SECONDS} s: see journalctl -e")
+
+
+def program() -> tuple[str, ...]:
+    """Return the command that starts this installation of zetcd from any directory."""
+    script = Path(sys.executable).with_name("zetcd")
+    return (str(script),) if script.exists() else (sys.executable, "-m", "zetcd")

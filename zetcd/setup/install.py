@@ -1,0 +1,126 @@
+"""Takes the steps that ``init`` and ``join`` share: plan the configuration, write the files, start the services."""
+
+from __future__ import annotations
+
+import shlex
+import socket
+import time
+from collections.abc import Sequence
+from pathlib import Path
+from typing import Final, NamedTuple
+
+from zetcd.config import Config, config_from_table, load_config
+from zetcd.errors import ExitCode
+from zetcd.setup import checks, member_config, units
+from zetcd.setup.credentials import environment_text, write_credentials
+from zetcd.setup.host import USER, Host, Readers, program
+from zetcd.setup.member_config import Place
+from zetcd.setup.report import SetupError, say
+from zetcd.setup.secret import ArchiveAccess, ClusterSecret, read_secret
+
+#: Files that show an installation by hand, if there is no ``join.secret`` beside them.
+_OWN_FILES: Final = (
+    "config.toml", "disk.keys", "archive.env", "root.*", "members.*", "token.*", "peer*", "server.*", "ca.*",
+)  # fmt: skip
+#: The units hide these directories from their processes.
+_HIDDEN: Final = ("/root", "/home", "/tmp", "/var/tmp")  # noqa: S108 - nothing is written there
+
+
+class Plan(NamedTuple):
+    """A member's configuration, and the text of its file."""
+
+    config: Config
+    text: str
+
+
+def earlier_secret(host: Host) -> ClusterSecret | None:
+    """Return the secret of an earlier run, if there was one. Refuses a machine that was set up in another way."""
+    if host.secret_file.exists():
+        return read_secret(host.secret_file)
+    present = [path for pattern in _OWN_FILES for path in host.directory.glob(pattern)]
+    if present:
+        text = f"{present[0]} was not made by zetcd init or zetcd join, and is never overwritten: move it away"
+        raise SetupError(text, ExitCode.CONFIG)
+    return None
+
+
+def plan(host: Host, given: Place, join: Sequence[str] = ()) -> Plan:
+    """Return the configuration that the machine has, or else a new one."""
+    if host.config_file.exists():
+        config = load_config(host.config_file)
+        present = member_config.place_of(config)
+        for field, wanted, value in zip(Place._fields, given, present, strict=True):
+            if wanted and wanted != value:
+                text = f"--{field} is {wanted!r}, but {host.config_file} has {value!r} and is never overwritten"
+                raise SetupError(text, ExitCode.CONFIG)
+        return Plan(config, host.config_file.read_bytes().decode())
+    name = given.name or socket.gethostname().partition(".")[0]
+    member_config.check_name("--name", name)
+    address = given.address or checks.default_address()
+    place = Place(name, address, given.port or member_config.CLIENT_PORT)
+    listen = member_config.listen_address(checks.own_address(address))
+    settings = member_config.settings_of(host, place, listen, join)
+    return Plan(config_from_table(settings), member_config.config_text(settings))
+
+
+def data_files(config: Config) -> list[Path]:
+    """Return what the data directory holds, apart from the file system's own folder."""
+    return [each for each in Path(config.data_dir).glob("*") if each.name != "lost+found"]
+
+
+def require_no_data(config: Config) -> None:
+    """Refuse a data directory that holds anything."""
+    if data_files(config):
+        text = f"{config.data_dir} is not empty, and data is never overwritten: move it away"
+        raise SetupError(text, ExitCode.DATA_DIR)
+
+
+def prepare_user(host: Host, access: ArchiveAccess) -> None:
+    """Make the system user, and check that it can run zetcd and write the archive."""
+    if not host.is_system:
+        return
+    directory = access.directory
+    for path in filter(None, (Path(program()[0]), directory)):
+        if any(map(path.is_relative_to, _HIDDEN)):
+            text = f"the services cannot use {path}: choose a place outside {', '.join(_HIDDEN)}"
+            raise SetupError(text, ExitCode.CONFIG)
+    # A shared directory knows its owner by number.
+    host.make_user(directory.stat().st_uid if directory else 0)
+    if not host.can_member_run(*program(), "--version"):
+        raise SetupError(f"the user {USER} cannot run {program()[0]}: install it in /opt/zetcd")
+    if directory is None:
+        return
+    if all(each.name == "lost+found" for each in directory.iterdir()):
+        host.give_to_member(directory)
+    if not host.can_member_run("test", "-w", str(directory)):
+        raise SetupError(
+            f"the user {USER} cannot write to {directory}: make it the owner, with the same uid on all machines"
+        )
+
+
+def write_files(host: Host, secret: ClusterSecret, planned: Plan) -> None:
+    """Write the secret, and then everything that follows from it."""
+    secret.save(host)
+    host.create(host.config_file, planned.text, Readers.MEMBER)
+    write_credentials(host, secret, planned.config, time.time())
+    variables = environment_text(secret.archive.variables)
+    host.create(host.directory / units.ARCHIVE_VARIABLES, variables, Readers.ADMINISTRATOR)
+
+
+def start(host: Host, access: ArchiveAccess) -> None:
+    """Start the member, its archiver and the renewal; with ``--dir``, print their commands."""
+    if host.is_system:
+        host.install_units(units.units_of(host, access))
+        host.run("systemctl", "start", "zetcd", "zetcd-archive", "zetcd-renew.timer")
+        return
+    archiver = shlex.join(("zetcd", *units.archiver_arguments(host, access)))
+    if access.variables:
+        file = shlex.quote(str(host.directory / units.ARCHIVE_VARIABLES))
+        archiver = f"(set -a; . {file}; exec {archiver})"
+    say(
+        "\nKeep the member and its archiver running:\n"
+        f"  zetcd supervise {shlex.quote(str(host.config_file))}\n  {archiver}\n"
+        f"Renew the certificates daily, and before each start:\n  {host.command('renew')}\n"
+        f"Give zetcdctl the administrator's credentials:\n"
+        f"  set -a; . {shlex.quote(str(host.directory / 'root.env'))}; set +a"
+    )

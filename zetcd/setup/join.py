@@ -1,0 +1,227 @@
+"""``zetcd join``: adds this machine to a cluster as a learner, and promotes it.
+
+Everything is checked before a file is written or a member is removed. The only earlier change is the learner's entry
+in the member list, which is taken back if the members cannot reach this machine.
+"""
+
+from __future__ import annotations
+
+import time
+from collections.abc import Sequence
+from contextlib import suppress
+from pathlib import Path
+from typing import Final
+
+from msgspec.structs import replace
+
+from zetcd.client import Client
+from zetcd.config import Config
+from zetcd.errors import (
+    ExitCode,
+    LearnerNotReady,
+    MemberNotLearner,
+    TooManyLearners,
+    UnknownOutcome,
+)
+from zetcd.health import overview
+from zetcd.health.replacement import Action, matching, refusal_to_replace, successor_move
+from zetcd.health.verdict import Verdict, from_json
+from zetcd.messages.browse import OverviewRequest, OverviewResponse
+from zetcd.messages.cluster import HealthRequest, HealthResponse, Member
+from zetcd.setup import admin, install, reach, recovery
+from zetcd.setup.checks import check_machine
+from zetcd.setup.host import Host
+from zetcd.setup.member_config import Place
+from zetcd.setup.report import SetupError, say
+from zetcd.setup.secret import ClusterSecret, read_secret
+from zetcd.supervision.identity import log_identity
+
+_POLL_SECONDS: Final = 0.25
+#: How long to wait for another machine that joins at the same time, or for this one's first answer.
+_PATIENCE_SECONDS: Final = 60.0
+#: A learner reports no progress while it receives a snapshot.
+_CATCH_UP_SECONDS: Final = 3600.0
+_PROGRESS_SECONDS: Final = 5.0
+
+
+def join(host: Host, place: Place, secret_file: Path, replaced: str) -> None:
+    """Make this machine a voting member; ``replaced`` names a lost member whose place it takes."""
+    secret = _secret_to_use(host, secret_file)
+    with admin.connected(secret) as client:
+        members = client.member_list().members
+        planned = install.plan(host, place, [url for each in members for url in each.peer_urls])
+        config = planned.config
+        own = _resumed(host, config, members)
+        if own is None:
+            own = _enter(host, secret, client, config, replaced)
+        endpoints = [*config.advertise_client_urls, *admin.client_urls(members)]
+        secret = replace(secret, endpoints=tuple(dict.fromkeys(endpoints)))
+        install.write_files(host, secret, planned)
+        has_started = bool(install.data_files(config))
+        if host.is_system or not has_started:
+            install.start(host, secret.archive)
+        if not (host.is_system or has_started):
+            again = host.command("join", str(host.secret_file))
+            say(f"{config.name} has no vote yet. Once it runs, promote it:\n  {again}")
+        elif not own.is_learner or host.will(f"promote {config.name} once it has caught up"):
+            _promote(client, replace(own, name=config.name))
+    if not host.is_dry_run and not secret_file.samefile(host.secret_file):
+        say(f"Delete the copied {secret_file}: this machine has its own in {host.directory}.")
+
+
+def _secret_to_use(host: Host, secret_file: Path) -> ClusterSecret:
+    given, earlier = read_secret(secret_file), install.earlier_secret(host)
+    if not given.cluster_id:
+        text = f"{secret_file} was copied before zetcd init had finished: copy it again"
+        raise SetupError(text, ExitCode.CONFIG)
+    if earlier is None:
+        return given
+    if earlier.cluster_id != given.cluster_id:
+        raise SetupError(
+            f"{secret_file} belongs to another cluster than this machine. To join that one, stop the services "
+            f"here, and move {host.directory} and the data directory away",
+            ExitCode.DATA_DIR,
+        )
+    # A machine that was off during a rotation catches up here; an old copy never takes keys back.
+    newer = max(earlier, given, key=recovery.Deposit.of)
+    others = [each for each in given.endpoints + earlier.endpoints if each != earlier.endpoints[0]]
+    # This machine comes last, because a learner cannot list the members.
+    return replace(newer, endpoints=(*dict.fromkeys(others), earlier.endpoints[0]))
+
+
+def _resumed(host: Host, config: Config, members: Sequence[Member]) -> Member | None:
+    """Return the member that has been started on this machine; None if there is none."""
+    if not host.config_file.exists():
+        install.require_no_data(config)
+    if not install.data_files(config):
+        return None
+    identity = log_identity(Path(config.wal_dir))
+    if identity is None:
+        return next((each for each in members if each.is_learner and _is_here(each, config)), None)
+    own = next((each for each in members if each.id == identity.member_id), None)
+    if own is None:
+        text = f"{config.data_dir} holds a member that is no longer in the cluster: move it away"
+        raise SetupError(text, ExitCode.DATA_DIR)
+    return own
+
+
+def _is_here(member: Member, config: Config) -> bool:
+    return config.initial_advertise_peer_urls[0] in member.peer_urls
+
+
+def _enter(
+    host: Host, secret: ClusterSecret, client: Client, config: Config, replaced: str
+) -> Member:
+    """Check everything, remove the replaced member, and return the learner for this machine."""
+    members, health = client.member_list().members, client.call(HealthRequest(), HealthResponse)
+    verdict = from_json(health.verdict)
+    old = member_to_replace(config, replaced, verdict, members, health.removed)
+    seen = overview.from_json(client.call(OverviewRequest(), OverviewResponse).overview)
+    check_machine(config, time.time() - seen.time)
+    _check_archive(secret)
+    voting = {each.id for each in verdict.members if each.votes}
+    running = [each for each in members if f"{each.id:x}" in voting]
+    reach.check_outgoing(secret, running)
+    say("Joining:")
+    install.prepare_user(host, secret.archive)
+    # The members are already trying to connect if the old member had this address.
+    listed = next((each for each in members if _is_here(each, config)), None)
+    listed = listed or _add_learner(host, client, config)
+    try:
+        if host.will("check that the members can connect to this machine"):
+            reach.check_incoming(secret, config, running)
+    except BaseException:
+        if listed is not old and host.will("remove the learner again"):
+            client.member_remove(listed.id)
+        raise
+    if old is not None and host.will(f"remove the lost {old.name}, member {old.id:x}"):
+        client.member_remove(old.id)
+    return _add_learner(host, client, config) if listed is old else listed
+
+
+def member_to_replace(
+    config: Config,
+    replaced: str,
+    verdict: Verdict,
+    members: Sequence[Member],
+    removed: Sequence[Member],
+) -> Member | None:
+    """Return the member that must be removed, if any. Refuses a name or an address that another member has."""
+    # The learner that an earlier run has added is not in the way.
+    others = [e for e in members if e.name or not e.is_learner or not _is_here(e, config)]
+    found = matching(replaced, others)
+    if replaced and len(found) != 1 and (found or not matching(replaced, removed)):
+        names = ", ".join(f"{each.name} ({each.id:x})" for each in others)
+        raise SetupError(f"--replace is {replaced!r}, must name one of {names}", ExitCode.USAGE)
+    for each in others:
+        if each not in found and (each.name == config.name or _is_here(each, config)):
+            taken = "name" if each.name == config.name else "address"
+            raise SetupError(
+                f"the {taken} is in use by {each.name} at {each.peer_urls[0]}. Choose another --{taken}, or if "
+                f"that member is lost, add --replace {each.name or f'{each.id:x}'}",
+                ExitCode.JOIN,
+            )
+    if found and (refusal := _refusal(found[0], verdict)):
+        raise SetupError(f"cannot replace {replaced}: {refusal}", ExitCode.JOIN)
+    return found[0] if found else None
+
+
+def _refusal(old: Member, verdict: Verdict) -> str:
+    health = next((each for each in verdict.members if each.id == f"{old.id:x}"), None)
+    if health is None:
+        return "the members are being changed. Try again"
+    if health.answers:
+        return "it is running. Stop it first"
+    if old.is_learner:
+        return f"it is a learner. Remove it first: zetcdctl member remove {old.id:x}"
+    return refusal_to_replace(health, [each for each in verdict.members if not each.is_learner])
+
+
+def _check_archive(secret: ClusterSecret) -> None:
+    found = recovery.deposits(recovery.opened(secret.archive), secret.cluster_id)
+    if not found:
+        raise SetupError(
+            f"on this machine, {secret.archive.url} is empty or the archive of another cluster: "
+            "all members must share one archive",
+            ExitCode.DATA_DIR,
+        )
+    if found[-1] > recovery.Deposit.of(secret):
+        text = "the secret is older than the last step of zetcd rotate: copy it again from a member that took it"
+        raise SetupError(text, ExitCode.JOIN)
+
+
+def _add_learner(host: Host, client: Client, config: Config) -> Member:
+    urls = config.initial_advertise_peer_urls
+    if not host.will(f"add a learner at {urls[0]}"):
+        return Member(0, is_learner=True)
+    for _ in range(int(_PATIENCE_SECONDS / _PROGRESS_SECONDS)):
+        with suppress(TooManyLearners):
+            return client.member_add(urls, is_learner=True).member
+        say("  waiting for another learner to be promoted")
+        time.sleep(_PROGRESS_SECONDS)
+    raise SetupError(
+        "the cluster has another learner, which zetcdctl member list shows. "
+        "Finish zetcd join on its machine, or remove it with zetcdctl member remove",
+        ExitCode.JOIN,
+    )
+
+
+def _promote(client: Client, own: Member) -> None:
+    began = said_at = heard_at = time.monotonic()
+    while (move := successor_move(own, verdict := client.health())).action is not Action.DONE:
+        now = time.monotonic()
+        if any(each.id == f"{own.id:x}" and each.answers for each in verdict.members):
+            heard_at = now
+        if now - heard_at > _PATIENCE_SECONDS or now - began > _CATCH_UP_SECONDS:
+            text = f"{own.name} does not vote yet. {move.text} Read its log, and run this command again"
+            raise SetupError(text, ExitCode.JOIN)
+        if move.action is Action.PROMOTE:
+            with suppress(LearnerNotReady, MemberNotLearner, UnknownOutcome):
+                client.member_promote(own.id)
+        elif now - said_at >= _PROGRESS_SECONDS:
+            said_at = now
+            say(f"  {move.text}")
+        time.sleep(_POLL_SECONDS)
+    say(f"\n{own.name} is one of {verdict.voters} voting members.")
+    if verdict.voters == 2:
+        say("Join a third machine now: a cluster of two stops if either one fails.")

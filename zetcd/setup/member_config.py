@@ -1,0 +1,118 @@
+"""Writes the ``config.toml`` of a new member."""
+
+from __future__ import annotations
+
+import json
+import re
+import secrets
+from collections.abc import Mapping, Sequence
+from typing import Final, NamedTuple
+
+from zetcd.config import Config
+from zetcd.config.urls import PEER_SCHEMES, HostPort, parse_url
+from zetcd.errors import ExitCode
+from zetcd.name_lookup import in_url
+from zetcd.setup.host import Host
+from zetcd.setup.report import SetupError
+
+CLIENT_PORT: Final = 2379
+_HEAD: Final = "# You may edit this file: no command overwrites it. Restart the member afterwards."
+
+
+class Place(NamedTuple):
+    """A member's name and location. On the command line, an empty field stands for the default."""
+
+    name: str = ""
+    #: The host name or IP address at which others reach the member.
+    address: str = ""
+    #: The port of the etcd API. The ports for members, metrics and native clients follow it.
+    port: int = 0
+
+
+def place_of(config: Config) -> Place:
+    """Return the place that a configuration describes."""
+    peer = parse_url(config.initial_advertise_peer_urls[0], PEER_SCHEMES)
+    return Place(config.name, peer.host, peer.port - 1)
+
+
+def check_name(field: str, name: str) -> None:
+    """Refuse a name that would not fit a certificate, a file name or ``initial-cluster``."""
+    if not re.fullmatch(r"[A-Za-z0-9][A-Za-z0-9_.-]{0,62}", name):
+        limit = "1 to 63 letters, digits, '.', '_' or '-', beginning with a letter or digit"
+        raise SetupError(f"{field} is {name!r}, must be {limit}", ExitCode.USAGE)
+
+
+def settings_of(host: Host, place: Place, listen: str, join: Sequence[str]) -> dict[str, object]:
+    """Return the settings of a member that listens on ``listen``; without ``join``, those of the first member."""
+
+    def urls(scheme: str, address: str, offset: int) -> list[str]:
+        return [f"{scheme}://{in_url(address)}:{place.port + offset}"]
+
+    founding = {
+        "initial-cluster-token": secrets.token_hex(8),
+        # Its data is made offline. After the loss of its disk it must join, and never start a second cluster.
+        "raft": {"founding-until": "2000-01-01T00:00:00Z"},
+    }
+    return {
+        "name": place.name,
+        "data-dir": str(host.data_dir),
+        "listen-client-urls": urls("https", listen, 0),
+        "advertise-client-urls": urls("https", place.address, 0),
+        "listen-peer-urls": urls("https", listen, 1),
+        "initial-advertise-peer-urls": urls("https", place.address, 1),
+        "listen-metrics-urls": urls("http", listen, 2),
+        "listen-native-client-urls": urls("tcp", listen, 3),
+        "advertise-native-client-urls": urls("tcp", place.address, 3),
+        **({"join": list(join)} if join else founding),
+        "auto-compaction-retention": "1h",
+        "auto-disarm-nospace": True,
+        **_security(str(host.directory)),
+    }
+
+
+def _security(directory: str) -> dict[str, object]:
+    def tls(name: str, trusted: str) -> dict[str, object]:
+        return {
+            "cert-file": f"{directory}/{name}.crt",
+            "key-file": f"{directory}/{name}.key",
+            "trusted-ca-file": f"{directory}/{trusted}.crt",
+            "client-cert-auth": True,
+        }
+
+    token_keys = f"pub-key={directory}/token.pub,priv-key={directory}/token.key"
+    return {
+        "encryption-key-file": f"{directory}/disk.keys",
+        "encryption-required": True,
+        "native-key-file": f"{directory}/members.key",
+        "auth-token": f"jwt,sign-method=ES256,{token_keys},ttl=1h",
+        "client-transport-security": tls("server", "ca"),
+        # This authority signs only members, and a machine may connect from any of its addresses.
+        "peer-transport-security": tls("peer", "peer-ca") | {"skip-client-san-verification": True},
+    }
+
+
+def native_url(client_url: str) -> str:
+    """Return the native URL of the member at ``client_url``; the etcd API's member list has no such field."""
+    address = parse_url(client_url, ("https",))
+    return f"tcp://{in_url(address.host)}:{address.port + 3}"
+
+
+def listen_address(own_address: str) -> str:
+    """Return where a member listens that others reach at this IP address."""
+    if HostPort(own_address, 0).is_loopback:
+        return own_address
+    return "::" if ":" in own_address else "0.0.0.0"  # noqa: S104 - a server for other machines
+
+
+def config_text(settings: Mapping[str, object]) -> str:
+    """Return settings as TOML; a dictionary among them becomes a section."""
+
+    def lines(table: Mapping[str, object]) -> list[str]:
+        plain = ((key, value) for key, value in table.items() if not isinstance(value, dict))
+        return [f"{key} = {json.dumps(value, ensure_ascii=False)}" for key, value in plain]
+
+    text = [_HEAD, "", *lines(settings)]
+    for name, section in settings.items():
+        if isinstance(section, dict):
+            text += ["", f"[{name}]", *lines(section)]
+    return "\n".join(text) + "\n"

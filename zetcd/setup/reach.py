@@ -1,0 +1,75 @@
+"""Checks that a new member and the running ones can connect to each other, before it has any data.
+
+Members keep connecting to every peer URL in their list. So this process waits at the new member's own peer port,
+and reads from their certificates which of them get through.
+"""
+
+from __future__ import annotations
+
+import socket
+import ssl
+import time
+from collections.abc import Sequence
+from contextlib import suppress
+from typing import Final
+
+from cryptography import x509
+
+from zetcd.config import Config
+from zetcd.config.urls import PEER_SCHEMES, parse_url
+from zetcd.errors import ExitCode
+from zetcd.keys.authority import Subject, common_name_of
+from zetcd.messages.cluster import Member
+from zetcd.name_lookup import socket_address
+from zetcd.runtime.peers.routes import Channel
+from zetcd.setup.admin import tls_context, why_unreachable
+from zetcd.setup.member_config import place_of
+from zetcd.setup.report import SetupError
+from zetcd.setup.secret import ClusterSecret
+
+#: Members try again every second, and an attempt at a dead address takes some seconds to fail.
+_WAIT_SECONDS: Final = 20.0
+_HANDSHAKE_SECONDS: Final = 2.0
+
+
+def check_outgoing(secret: ClusterSecret, members: Sequence[Member]) -> None:
+    """Refuse unless this machine reaches the peer port of each of ``members``."""
+    context = _context(secret, Subject("zetcd member"))
+    for each in members:
+        causes = [why_unreachable(url, context) for url in each.peer_urls]
+        if all(causes):
+            text = f"this machine cannot reach {each.name} at {each.peer_urls[0]}: {causes[0]}"
+            raise SetupError(text, ExitCode.JOIN)
+
+
+def check_incoming(secret: ClusterSecret, config: Config, members: Sequence[Member]) -> None:
+    """Refuse unless each of ``members`` connects to the peer URL of ``config``, which must be in their list."""
+    missing = {each.name for each in members}
+    context = _context(secret, Subject(config.name, [place_of(config).address]))
+    listen = parse_url(config.listen_peer_urls[0], PEER_SCHEMES)
+    family, address = socket_address(*listen)
+    deadline = time.monotonic() + _WAIT_SECONDS
+    with socket.create_server(address, family=family) as listener:
+        listener.settimeout(_HANDSHAKE_SECONDS)
+        while missing and time.monotonic() < deadline:
+            with suppress(OSError):
+                missing.discard(_next_caller(listener, context))
+    if missing:
+        raise SetupError(
+            f"{', '.join(sorted(missing))} cannot reach this machine at {config.initial_advertise_peer_urls[0]}: "
+            f"open port {listen.port}, or give an --address that the members can resolve and reach",
+            ExitCode.JOIN,
+        )
+
+
+def _context(secret: ClusterSecret, subject: Subject) -> ssl.SSLContext:
+    trusted = "".join(each.members.certificate for each in secret.generations)
+    return tls_context(secret.presented.members, subject, trusted, [Channel.RAFT.protocol])
+
+
+def _next_caller(listener: socket.socket, context: ssl.SSLContext) -> str:
+    with listener.accept()[0] as plain:
+        plain.settimeout(_HANDSHAKE_SECONDS)
+        with context.wrap_socket(plain, server_side=True) as secure:
+            presented = secure.getpeercert(binary_form=True) or b""
+    return common_name_of(x509.load_der_x509_certificate(presented).subject)

@@ -1,0 +1,124 @@
+"""Keeps the cluster's keys in the archive, encrypted for the recovery file.
+
+The recovery file never changes: it holds the archive's address and its secret key. Each rotation adds a copy of the
+cluster's secret to the archive's folder ``setup/``, which needs only the public key.
+"""
+
+from __future__ import annotations
+
+import os
+import re
+from pathlib import Path
+from typing import Final, NamedTuple
+
+import pyrage  # type: ignore[import-untyped]
+from msgspec.structs import replace
+
+from zetcd.backup.stores.age_keys import Identities, sealing_for
+from zetcd.backup.stores.object_store import ObjectStore
+from zetcd.backup.stores.opening import destination_of, open_store
+from zetcd.errors import ArchiveMismatch, ExitCode
+from zetcd.setup.host import Host, Readers
+from zetcd.setup.report import SetupError
+from zetcd.setup.secret import FILE_BYTES_MAX, ArchiveAccess, ClusterSecret, parse_secret
+
+FOLDER: Final = "setup/"
+_NAME: Final = re.compile(FOLDER + r"(\d+)-([0-9a-f]{16})-(\d+)-(\d)-([0-9a-f]{16})\.age")
+_ARCHIVE_LINE: Final = "# archive: "
+_METADATA: Final = "ZETCD_METADATA_CREDENTIALS"
+_PREFIXES: Final = {"s3": "AWS_", "gs": "GOOGLE_", "az": "AZURE_"}
+_OF_ALL_STORES: Final = (_METADATA, "ZETCD_BACKUP_CA_FILE", "HTTPS_PROXY", "NO_PROXY")
+
+
+class Deposit(NamedTuple):
+    """The name of one copy of the secret. Later copies sort last."""
+
+    restores: int
+    cluster_id: int
+    generation: int
+    stage: int
+    fingerprint: str
+
+    @classmethod
+    def of(cls, secret: ClusterSecret) -> Deposit:
+        """Return the name under which ``secret`` is kept."""
+        new = secret.newest
+        return cls(secret.restores, secret.cluster_id, new.number, secret.stage, new.fingerprint)
+
+    def __str__(self) -> str:
+        return FOLDER + "{}-{:016x}-{}-{:d}-{}.age".format(*self)
+
+
+def access_from_environment(url: str, recipient: str = "") -> ArchiveAccess:
+    """Return the access to an archive with the credentials of this process."""
+    if not url or not url.isprintable():
+        text = f"--archive is {url!r}, must be a directory or a URL such as s3://bucket/prod"
+        raise SetupError(text, ExitCode.USAGE)
+    variables = _variables_for(url)
+    opened(ArchiveAccess(url, recipient, variables))
+    return ArchiveAccess(destination_of(url), recipient, variables)
+
+
+def _variables_for(url: str) -> dict[str, str]:
+    prefix = _PREFIXES.get(url.partition("://")[0])
+    return {
+        name: value
+        for name, value in sorted(os.environ.items())
+        if prefix and name.isidentifier() and (name.startswith(prefix) or name in _OF_ALL_STORES)
+    }
+
+
+def opened(access: ArchiveAccess) -> ObjectStore:
+    """Open the archive as the archiver will: with the stored variables, and none of the administrator's."""
+    for name in _variables_for(access.url):
+        del os.environ[name]
+    os.environ.update(access.variables)
+    may_ask = access.variables.get(_METADATA, "").lower() in ("1", "true", "yes", "on")
+    return open_store(access.url, "the archive", may_ask_metadata=may_ask)
+
+
+def deposits(store: ObjectStore, cluster_id: int = 0) -> list[Deposit]:
+    """Return the copies of one cluster's secret, or of all clusters, the newest last."""
+    matches = filter(None, (_NAME.fullmatch(each.name) for each in store.listed(FOLDER)))
+    found = (Deposit(int(m[1]), int(m[2], 16), int(m[3]), int(m[4]), m[5]) for m in matches)
+    return sorted(each for each in found if cluster_id in (0, each.cluster_id))
+
+
+def deposit(host: Host, secret: ClusterSecret) -> None:
+    """Put the secret into the archive, without the archive's credentials, unless it is there."""
+    store, name = opened(secret.archive), Deposit.of(secret)
+    if name not in deposits(store) and host.will(f"store encrypted keys in {secret.archive.url}"):
+        content = replace(secret, archive=replace(secret.archive, variables={})).text()
+        store.put(str(name), [sealing_for([secret.archive.recipient])(content.encode())])
+
+
+def withdraw(store: ObjectStore, name: Deposit, recovery_file: Path) -> ClusterSecret:
+    """Return a secret from the archive."""
+    try:
+        content = Identities(recovery_file).unseal(store.read(str(name), FILE_BYTES_MAX))
+    except ArchiveMismatch:
+        text = f"{recovery_file} does not open {name}: the archive belongs to another cluster, or is damaged"
+        raise SetupError(text, ExitCode.DATA_DIR) from None
+    return parse_secret(content, str(name))
+
+
+def archive_named_in(recovery_file: Path) -> str:
+    """Return the archive's URL from a recovery file."""
+    with recovery_file.open(errors="replace") as file:
+        for line in file.read(FILE_BYTES_MAX).splitlines():
+            if line.startswith(_ARCHIVE_LINE):
+                return line.removeprefix(_ARCHIVE_LINE)
+    raise SetupError(f"{recovery_file} is not a recovery file of zetcd init", ExitCode.CONFIG)
+
+
+def make_recovery_file(host: Host, path: Path, url: str) -> str:
+    """Write a recovery file, or keep that of an interrupted run; return its public key."""
+    if path.exists():
+        if archive_named_in(path) != url:
+            text = f"{path} is the recovery file of another archive: move it to a safe place first"
+            raise SetupError(text, ExitCode.CONFIG)
+        return Identities(path).recipients[0]
+    key = pyrage.x25519.Identity.generate()
+    head = "# Keep this file away from the cluster. To restore: zetcd init --restore THIS-FILE"
+    host.write(path, f"{head}\n{_ARCHIVE_LINE}{url}\n{key}\n", Readers.ADMINISTRATOR)
+    return str(key.to_public())

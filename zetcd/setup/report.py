@@ -1,0 +1,22 @@
+"""Tells the administrator what a command does, or why it stops."""
+
+from __future__ import annotations
+
+import sys
+
+from zetcd.errors import ExitCode
+
+
+class SetupError(Exception):
+    """A command cannot continue. The text names the cause and the next step."""
+
+    def __init__(self, text: str, code: ExitCode = ExitCode.FAILED) -> None:
+        """Keep the exit code of the process beside the text."""
+        super().__init__(text)
+        self.code = code
+
+
+def say(text: str) -> None:
+    """Print a line at once, even into a pipe."""
+    sys.stdout.write(f"{text}\n")
+    sys.stdout.flush()

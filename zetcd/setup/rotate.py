@@ -1,0 +1,143 @@
+"""``zetcd renew`` and ``zetcd rotate``: keep a machine's certificates valid, and replace the cluster's keys.
+
+A rotation has three stages, and a machine enters one only when every member shows that it has reached the one before.
+The administrator carries the new keys from machine to machine, because a thief of the old ones can read the cluster.
+"""
+
+from __future__ import annotations
+
+import time
+from collections.abc import Sequence
+from pathlib import Path
+from typing import Final
+
+from msgspec.structs import replace
+
+from zetcd.client import Client
+from zetcd.config import Config, load_config
+from zetcd.errors import ExitCode
+from zetcd.messages.cluster import Member
+from zetcd.setup import admin, recovery, units
+from zetcd.setup.credentials import environment_text, renew_certificates, write_credentials
+from zetcd.setup.host import Host, Readers
+from zetcd.setup.report import SetupError, say
+from zetcd.setup.secret import ClusterSecret, Stage, advanced, own_secret, read_secret
+
+#: The member that was restarted last needs a moment to count again.
+_SETTLE_SECONDS: Final = 15.0
+_POLL_SECONDS: Final = 0.25
+_NEXT: Final = {
+    Stage.BEGIN: (
+        "Copy this join.secret to each member that has not begun, and run there: zetcd rotate begin join.secret\n"
+        "Then repeat zetcd grant for each application, and deploy its files.\n"
+        "Then run on one member after the other: zetcd rotate switch"
+    ),
+    Stage.SWITCH: "When all members have switched, run on one after the other: zetcd rotate finish",
+    Stage.FINISH: "The old keys give no access once all members have finished.",
+}
+
+
+def renew(host: Host) -> None:
+    """Renew the certificates that are due. That needs neither the cluster nor a valid certificate."""
+    secret, config = own_secret(host), load_config(host.config_file)
+    renew_certificates(host, secret, config, time.time())
+    say("The certificates are up to date.")
+
+
+def change_archive_credentials(host: Host) -> None:
+    """Give the archiver the credentials in this process's environment, if they work."""
+    secret = own_secret(host)
+    access = recovery.access_from_environment(secret.archive.url, secret.archive.recipient)
+    recovery.opened(access).check(f"{recovery.FOLDER}write-check")
+    replace(secret, archive=access).save(host)
+    variables = environment_text(access.variables)
+    host.write(host.directory / units.ARCHIVE_VARIABLES, variables, Readers.ADMINISTRATOR)
+    _restart(host, "zetcd-archive")
+
+
+def rotate(host: Host, stage: Stage, secret_file: Path | None) -> None:
+    """Bring this machine to a stage. With ``secret_file``, it joins the rotation that another machine began."""
+    secret, config = own_secret(host), load_config(host.config_file)
+    wanted = _adopted(secret, secret_file) if secret_file else at_stage(secret, stage, time.time())
+    _require_one_rotation(wanted)
+    with admin.connected(secret) as client:
+        members = client.member_list().members
+        _require_others_well(client, config)
+    if stage is Stage.SWITCH:
+        require_begun(wanted, members)
+    elif stage is Stage.FINISH:
+        _require_switched(wanted, members)
+    endpoints = dict.fromkeys([*config.advertise_client_urls, *admin.client_urls(members)])
+    wanted = replace(wanted, endpoints=tuple(endpoints))
+    wanted.save(host)
+    recovery.deposit(host, wanted)
+    write_credentials(host, wanted, config, time.time())
+    # Only a restart loads a disk key, and closes the connections that old keys have opened.
+    _restart(host, "zetcd", "zetcd-archive")
+    say(_NEXT[stage])
+
+
+def at_stage(secret: ClusterSecret, stage: Stage, now: float) -> ClusterSecret:
+    """Return the secret at ``stage``, which must be the machine's present stage or the next one."""
+    result = secret if stage is secret.stage else advanced(secret, now)
+    if result.stage is not stage or result.newest.number == 1:
+        due = advanced(secret, now).stage.name.lower()
+        raise SetupError(f"the next step on this machine is: zetcd rotate {due}", ExitCode.USAGE)
+    return result
+
+
+def _adopted(secret: ClusterSecret, file: Path) -> ClusterSecret:
+    given = read_secret(file)
+    if given.cluster_id != secret.cluster_id:
+        raise SetupError(f"{file} belongs to another cluster", ExitCode.CONFIG)
+    if given.stage is not Stage.BEGIN or given.presented != secret.presented:
+        text = f"{file} has no new keys for this machine: copy it from the member that began the rotation"
+        raise SetupError(text, ExitCode.CONFIG)
+    return replace(given, archive=secret.archive)
+
+
+def _require_one_rotation(wanted: ClusterSecret) -> None:
+    own = recovery.Deposit.of(wanted)
+    for each in recovery.deposits(recovery.opened(wanted.archive), wanted.cluster_id):
+        if each.generation == own.generation and each.fingerprint != own.fingerprint:
+            raise SetupError(
+                "another member has begun this rotation. Copy its join.secret here, and run: zetcd rotate begin "
+                f"join.secret\nIf it was lost before any other member had that file, delete {each} in the archive."
+            )
+
+
+def _require_others_well(client: Client, config: Config) -> None:
+    deadline = time.monotonic() + _SETTLE_SECONDS
+    while unwell := [e for e in client.health().members if e.name != config.name and not e.counts]:
+        if time.monotonic() > deadline:
+            names = ", ".join(each.name or each.id for each in unwell)
+            raise SetupError(
+                f"this step restarts the member, so all others must vote and keep up: repair or replace {names} first"
+            )
+        time.sleep(_POLL_SECONDS)
+
+
+def require_begun(secret: ClusterSecret, members: Sequence[Member]) -> None:
+    """Refuse unless every member accepts certificates of the newest authority."""
+    trusted = admin.client_authorities(secret.generations)
+    for each in members:
+        if not any(admin.accepts(url, secret.newest, trusted) for url in admin.client_urls([each])):
+            raise SetupError(
+                f"{each.name} does not accept the new keys yet. Run there: zetcd rotate begin join.secret"
+            )
+
+
+def _require_switched(secret: ClusterSecret, members: Sequence[Member]) -> None:
+    context = admin.root_context(secret.newest, [secret.newest])
+    for each in members:
+        if all(admin.why_unreachable(url, context) for url in admin.client_urls([each])):
+            raise SetupError(
+                f"{each.name} does not use the new keys yet. Run there: zetcd rotate switch"
+            )
+
+
+def _restart(host: Host, *services: str) -> None:
+    if host.is_system:
+        host.run("systemctl", "restart", *services)
+    else:
+        say(f"Restart {'the member and ' * ('zetcd' in services)}the archiver now.")

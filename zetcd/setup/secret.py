@@ -1,0 +1,192 @@
+"""Defines the keys that all machines of a cluster share, and their file ``join.secret``."""
+
+from __future__ import annotations
+
+import base64
+import hashlib
+import secrets
+from enum import IntEnum
+from pathlib import Path
+from typing import Annotated, Final, Literal
+
+import msgspec
+
+from zetcd.errors import ExitCode
+from zetcd.keys import authority
+from zetcd.keys.curve import KeyPair
+from zetcd.setup.host import Host, Readers
+from zetcd.setup.report import SetupError, say
+
+DAY_SECONDS: Final = 86_400
+#: Applications must be told of a new authority, so it is replaced on purpose and not by the calendar.
+_AUTHORITY_SECONDS: Final = 30 * 365 * DAY_SECONDS
+FILE_BYTES_MAX: Final = 1024 * 1024
+
+
+class _Confidential(msgspec.Struct, frozen=True):
+    def __repr__(self) -> str:
+        return f"{type(self).__name__}(hidden)"
+
+
+class Authority(_Confidential, frozen=True):
+    """A certificate authority, in PEM."""
+
+    certificate: str
+    key: str
+
+    def __post_init__(self) -> None:
+        self.pair()
+
+    def pair(self) -> authority.Pair:
+        """Return the authority, ready to sign."""
+        return authority.load_pair(self.certificate.encode(), self.key.encode())
+
+
+class Generation(_Confidential, frozen=True):
+    """The keys that one rotation replaces."""
+
+    number: int
+    #: The authority for connections between members.
+    members: Authority
+    #: The authority for the client port: it signs clients, and the members as their servers.
+    clients: Authority
+    #: The members' key pair for the native protocol, as lines of their files.
+    native_secret: str
+    native_public: str
+    #: The key for log-in tokens. The default one is in the store, where no rotation could replace it.
+    token_key: str
+
+    @property
+    def fingerprint(self) -> str:
+        """A public text that tells this generation from any other."""
+        return hashlib.sha256(self.members.certificate.encode()).hexdigest()[:16]
+
+
+class Stage(IntEnum):
+    """How far a machine has adopted the newest generation."""
+
+    #: It trusts both generations, and presents the old one.
+    BEGIN = 1
+    #: It trusts both, and presents the new one.
+    SWITCH = 2
+    #: It has only the new one.
+    FINISH = 3
+
+
+class ArchiveAccess(_Confidential, frozen=True):
+    """Where the archive is, and how a member writes to it."""
+
+    url: str
+    #: The public half of the key in the recovery file.
+    recipient: str
+    #: The environment for an object store, with its credentials.
+    variables: dict[str, str] = {}
+
+    @property
+    def directory(self) -> Path | None:
+        """The archive's directory; None if it is in an object store."""
+        return Path(self.url) if self.url.startswith("/") else None
+
+
+class ClusterSecret(_Confidential, frozen=True, kw_only=True):
+    """Everything that a machine needs to become a member."""
+
+    format: Literal[1] = 1
+    #: The start of the authorities' names. Rotations and restores keep it.
+    label: str
+    #: The cluster's id; 0 until the data of its first member is complete.
+    cluster_id: int = 0
+    #: The number of restores that have led to this cluster.
+    restores: int = 0
+    #: Client URLs of some members, that of this machine first.
+    endpoints: tuple[str, ...] = ()
+    archive: ArchiveAccess
+    #: The trusted generations, the newest first.
+    generations: Annotated[tuple[Generation, ...], msgspec.Meta(min_length=1, max_length=2)]
+    stage: Stage = Stage.FINISH
+    #: Every disk key that the cluster has had, the newest first: old backups need the old ones.
+    disk_keys: Annotated[tuple[str, ...], msgspec.Meta(min_length=1)]
+
+    @property
+    def newest(self) -> Generation:
+        """The generation that remains after a rotation."""
+        return self.generations[0]
+
+    @property
+    def presented(self) -> Generation:
+        """The generation with which this machine identifies itself."""
+        return self.generations[-1] if self.stage is Stage.BEGIN else self.newest
+
+    def text(self) -> str:
+        """Return the content of the file."""
+        return msgspec.json.format(msgspec.json.encode(self)).decode() + "\n"
+
+    def save(self, host: Host) -> None:
+        """Write the file of this machine."""
+        host.write(host.secret_file, self.text(), Readers.ADMINISTRATOR)
+
+
+def new_secret(archive: ArchiveAccess, now: float) -> ClusterSecret:
+    """Return random keys for a new cluster."""
+    label = f"zetcd {secrets.token_hex(4)}"
+    first = _new_generation(label, 1, now)
+    return ClusterSecret(
+        label=label, archive=archive, generations=(first,), disk_keys=(_new_disk_key(),)
+    )
+
+
+def advanced(secret: ClusterSecret, now: float) -> ClusterSecret:
+    """Return the secret at the next stage of a rotation; after the last stage, a new rotation begins."""
+    replace = msgspec.structs.replace
+    if secret.stage is Stage.BEGIN:
+        return replace(secret, stage=Stage.SWITCH)
+    if secret.stage is Stage.SWITCH:
+        return replace(secret, stage=Stage.FINISH, generations=(secret.newest,))
+    both = (_new_generation(secret.label, secret.newest.number + 1, now), secret.newest)
+    disk_keys = (_new_disk_key(), *secret.disk_keys)
+    return replace(secret, stage=Stage.BEGIN, generations=both, disk_keys=disk_keys)
+
+
+def _new_generation(label: str, number: int, now: float) -> Generation:
+    def made(purpose: str) -> Authority:
+        name = f"{label} {purpose} {number}"
+        certificate, key = authority.new_authority(name, now, now + _AUTHORITY_SECONDS)
+        return Authority(
+            authority.certificate_pem(certificate).decode(), authority.key_pem(key).decode()
+        )
+
+    native, token_key = KeyPair.new("members"), authority.key_pem(authority.new_key()).decode()
+    lines = native.secret_line(), native.public_line()
+    return Generation(number, made("members"), made("clients"), *lines, token_key)
+
+
+def _new_disk_key() -> str:
+    return base64.b64encode(secrets.token_bytes(32)).decode()
+
+
+def parse_secret(content: bytes, source: str) -> ClusterSecret:
+    """Return the secret in ``content``. An error quotes nothing of it."""
+    try:
+        return msgspec.json.decode(content, type=ClusterSecret)
+    except (msgspec.DecodeError, ValueError, RecursionError):
+        raise SetupError(
+            f"{source} is not a join secret, is damaged, or comes from a later version: "
+            "copy join.secret from a member",
+            ExitCode.CONFIG,
+        ) from None
+
+
+def read_secret(path: Path) -> ClusterSecret:
+    """Return the secret in a file."""
+    with path.open("rb") as file:
+        return parse_secret(file.read(FILE_BYTES_MAX), str(path))
+
+
+def own_secret(host: Host) -> ClusterSecret:
+    """Return the secret of a machine that must have been set up, and warn of a forgotten recovery file."""
+    if host.recovery_file.exists():
+        say(f"Warning: {host.recovery_file} decrypts the archive. Move it away from the cluster.")
+    if host.secret_file.exists() and (secret := read_secret(host.secret_file)).cluster_id:
+        return secret
+    text = f"neither zetcd init nor zetcd join has finished in {host.directory}"
+    raise SetupError(text, ExitCode.CONFIG)

@@ -1,0 +1,158 @@
+"""Writes the texts of systemd's units. The member's equals deploy/zetcd.service, and a test keeps it so."""
+
+from __future__ import annotations
+
+import json
+import re
+from typing import Final
+
+from zetcd.setup.host import Host, program
+from zetcd.setup.secret import ArchiveAccess
+
+#: The file with the object store's credentials. systemd reads it as root.
+ARCHIVE_VARIABLES: Final = "archive.env"
+
+MEMBER: Final = """\
+[Unit]
+Description=zetcd, a replicated key-value store
+Wants=network-online.target
+After=network-online.target
+
+[Service]
+# Ready means: the member is part of the cluster and serves clients. A large log may take minutes to replay.
+Type=notify
+TimeoutStartSec=infinity
+User=zetcd
+Group=zetcd
+ExecStart={command}
+# Does nothing, so that scripts of logrotate succeed: the member opens a new log file by itself.
+ExecReload=/bin/kill -HUP $MAINPID
+
+Restart=on-failure
+RestartSec=5
+# A person must look first: usage (2), configuration (3), corruption (4), data directory (7), removed (10).
+RestartPreventExitStatus=2 3 4 7 10
+KillMode=mixed
+# A member that stops saves its store to the disk.
+TimeoutStopSec=90
+
+# Makes /var/lib/zetcd, which belongs to the member alone.
+StateDirectory=zetcd
+StateDirectoryMode=0700
+# Makes /run/zetcd, which holds the store while it fits in memory. It must outlive a member that was killed.
+RuntimeDirectory=zetcd
+RuntimeDirectoryMode=0700
+RuntimeDirectoryPreserve=yes
+# Makes /var/log/zetcd, for log files and the audit log.
+LogsDirectory=zetcd
+LogsDirectoryMode=0750
+# Each connection of a client is one descriptor.
+LimitNOFILE=65536
+# Heartbeats run before other work: [raft] nice = -5.
+LimitNICE=-5
+OOMScoreAdjust=-900
+
+NoNewPrivileges=yes
+PrivateTmp=yes
+ProtectHome=yes
+ProtectSystem=strict
+
+[Install]
+WantedBy=multi-user.target
+"""
+
+_ARCHIVER: Final = """\
+[Unit]
+Description=Continuous backup of zetcd
+# A shutdown then stops the member first and the network last, so the last changes are archived.
+Before=zetcd.service
+After=network.target
+{mounts}
+[Service]
+User=zetcd
+Group=zetcd
+EnvironmentFile={variables}
+ExecStart={command}
+
+Restart=on-failure
+RestartSec=5
+# A person must look first: usage (2), configuration (3), corruption (4), data directory (7).
+RestartPreventExitStatus=2 3 4 7
+# The member comes first.
+Nice=10
+
+NoNewPrivileges=yes
+ProtectHome=yes
+
+[Install]
+WantedBy=multi-user.target
+"""
+
+_RENEWAL: Final = """\
+[Unit]
+Description=Renewal of zetcd's certificates
+# The certificates may have expired while the machine was off.
+Before=zetcd.service
+
+[Service]
+Type=oneshot
+ExecStart={command}
+TimeoutStartSec=60
+
+NoNewPrivileges=yes
+ProtectHome=yes
+ProtectSystem=strict
+ReadWritePaths={directory}
+
+[Install]
+WantedBy=zetcd.service
+"""
+
+_RENEWAL_TIMER: Final = """\
+[Unit]
+Description=Daily renewal of zetcd's certificates
+
+[Timer]
+OnCalendar=daily
+OnClockChange=yes
+
+[Install]
+WantedBy=timers.target
+"""
+
+
+def exec_line(*arguments: str) -> str:
+    """Return the value of ``ExecStart=`` that runs zetcd with exactly these arguments."""
+    return " ".join(_word(each).replace("$", "$$") for each in (*program(), *arguments))
+
+
+def _word(text: str) -> str:
+    is_plain = re.fullmatch(r"[\w./:=-]+", text)
+    return text if is_plain else json.dumps(text, ensure_ascii=False).replace("%", "%%")
+
+
+def member_unit(host: Host) -> str:
+    """Return the text of ``zetcd.service``."""
+    return MEMBER.format(command=exec_line("supervise", str(host.config_file)))
+
+
+def archiver_arguments(host: Host, access: ArchiveAccess) -> tuple[str, ...]:
+    """Return the archiver's command line, which has only the archive's public key."""
+    target = ("--to", access.url, "--recipient", access.recipient)
+    return ("backup", "run", str(host.config_file), *target, "--keep", "7d", "--keep-daily", "30")
+
+
+def units_of(host: Host, access: ArchiveAccess) -> dict[str, str]:
+    """Return all units of a member's machine, by file name."""
+    return {
+        "zetcd.service": member_unit(host),
+        "zetcd-archive.service": _ARCHIVER.format(
+            mounts=f"RequiresMountsFor={_word(access.url)}\n" if access.directory else "",
+            variables=host.directory / ARCHIVE_VARIABLES,
+            command=exec_line(*archiver_arguments(host, access)),
+        ),
+        "zetcd-renew.service": _RENEWAL.format(
+            command=exec_line("renew"), directory=host.directory
+        ),
+        "zetcd-renew.timer": _RENEWAL_TIMER,
+    }
