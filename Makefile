@@ -177,7 +177,7 @@ test-all: ## run everything that CI runs, in about an hour
 
 .PHONY: test-long
 test-long: ## run what is too long for CI, for several hours, before a release: planted bugs, every fault, search, lives, fuzzing, S3, built clients, Kubernetes
-	@for target in test-overlapping mutants robustness damage disk-faults search lifecycle cutovers test-sources test-load fuzz fuzz-pipes test-s3 clients test-install test-kubernetes; do $(MAKE) --no-print-directory $$target; done
+	@for target in test-overlapping mutants robustness damage disk-faults search lifecycle cutovers test-setup test-sources test-load fuzz fuzz-pipes test-s3 clients test-install test-kubernetes; do $(MAKE) --no-print-directory $$target; done
 
 .PHONY: fresh
 fresh: ## run the README's commands on bare Debians, as root (DEBIAN=trixie PYTEST=tests/unit is the short form)
@@ -225,6 +225,10 @@ lifecycle: $(VENV)/.dev-stamp ## run real clusters through random tasks and acci
 cutovers: $(VENV)/.dev-stamp ## move from real etcd clusters: by the manual, then under load with random kills (SEED=n replays one, COUNT=n from there)
 	@$(if $(SEED)$(COUNT),,$(BIN)/python -m pytest -m cutovers tests/manual/test_migrate.py)
 	exec $(BIN)/python -m tests.robustness.cutover --seed $(or $(SEED),1) --count $(or $(COUNT),$(if $(SEED),1,50))
+
+.PHONY: test-setup
+test-setup: $(VENV)/.dev-stamp ## type docs/setup.md on three machines with a real systemd, in namespaces, as root: two years, a lost machine, a restore
+	@exec $(BIN)/python -m pytest -xv -m systemd tests/manual/test_setup.py $(PYTEST)
 
 .PHONY: damage
 damage: $(VENV)/.dev-stamp ## damage the files of members under load, and check that they repair them (SEED=n replays one, COUNT=n from there)

@@ -41,6 +41,7 @@ STORIES = {
     "runbooks": f"{_REAL}/test_runbooks.py::test_a_restore_by_exchanging_member_is_refused_until_it_is_whole",
     "snapshots": f"{_REAL}/test_etcd_snapshots.py::test_three_members_restore_one_file_and_form_a_cluster",
     "backups": f"{_REAL}/test_backup.py::test_everything_is_deleted_and_a_revision_before_comes_back",
+    "set-up": f"{_REAL}/test_setup.py::test_the_first_recovery_file_restores_data_and_access_after_a_rotation",
     "backup commands": f"{_REAL}/test_backup_endpoints.py::test_every_command_works",
     "divergence": f"{_REAL}/test_divergence.py::test_without_a_majority_the_alarm_stops_writes",
     "offline check": f"{_REAL}/test_offline_check.py::test_a_changed_value_is_found_and_named",

@@ -1,0 +1,162 @@
+"""A cluster that init and join set up with --dir. tests/manual/test_setup.py has the story under systemd."""
+
+from __future__ import annotations
+
+import subprocess
+import sys
+from contextlib import suppress
+
+import pytest
+from click.testing import CliRunner
+
+from tests.integration.cluster import wait_until
+from tests.ports import free_base_port
+from zetcd.client import Client, ClientOptions
+from zetcd.client.curve import CurveOptions
+from zetcd.client.web import TlsOptions
+from zetcd.commands.main import main
+from zetcd.errors import AuthFailed, PermissionDenied, ZetcdError
+from zetcd.setup.host import Host
+from zetcd.setup.secret import read_secret
+from zetcd.setup.units import archiver_arguments
+
+pytestmark = [pytest.mark.integration, pytest.mark.timeout(600)]
+ZETCD = (sys.executable, "-m", "zetcd")
+
+
+class Site:
+    """Members in directories of their names, below the working directory."""
+
+    def __init__(self, directory):
+        self.directory = directory
+        self.ports = {name: free_base_port(4) for name in "abcd"}
+        self.processes = {}
+
+    def type(self, name, line, refusal=""):
+        command, *rest = line.split()
+        place = ["--name", name, "--address", "127.0.0.1", "--port", str(self.ports[name])]
+        arguments = [command, "--dir", name, *(place if command in ("init", "join") else []), *rest]
+        result = CliRunner().invoke(main, arguments, catch_exceptions=False)
+        assert bool(result.exit_code) == bool(refusal), result.output
+        assert refusal in result.output
+
+    def start(self, name):
+        self.processes[name] = subprocess.Popen([*ZETCD, "supervise", f"{name}/config.toml"])
+
+        def answers():
+            with suppress(ZetcdError), self.client(name) as client:
+                return client.health().writes == "work"
+
+        wait_until(answers, f"{name} answers")
+
+    def stop(self, name):
+        process = self.processes.pop(name)
+        process.terminate()
+        process.wait()
+
+    def join(self, name, options=""):
+        self.type(name, f"join a/join.secret {options}")
+        self.start(name)
+        self.type(name, f"join {name}/join.secret {options}")
+
+    def client(self, name, identity=""):
+        identity = identity or f"{name}/root"
+        ca_file = f"{identity.partition('/')[0]}/ca.crt"
+        tls = TlsOptions(ca_file=ca_file, cert_file=f"{identity}.crt", key_file=f"{identity}.key")
+        options = ClientOptions(tls=tls, timeout=30)
+        return Client(f"https://127.0.0.1:{self.ports[name]}", options=options)
+
+    def native_shop(self, name):
+        options = ClientOptions(curve=CurveOptions(server_keys_file="shop/members.pub"), timeout=30)
+        login = {"user": "shop", "password": (self.directory / "shop/password").read_text()}
+        return Client(f"tcp://127.0.0.1:{self.ports[name] + 3}", options=options, **login)
+
+    def members(self):
+        with self.client("a") as client:
+            return client.health().members
+
+    def archive(self, name):
+        host = Host.of(self.directory / name)
+        arguments = archiver_arguments(host, read_secret(host.secret_file).archive)
+        subprocess.run([*ZETCD, *arguments, "--once"], check=True)
+
+
+@pytest.fixture
+def site(tmp_path, monkeypatch):
+    monkeypatch.chdir(tmp_path)
+    (tmp_path / "archive").mkdir()
+    site = Site(tmp_path)
+    try:
+        site.type("a", "init --archive archive")
+        (tmp_path / "a/recovery.secret").rename("recovery.secret")
+        site.start("a")
+        yield site
+    finally:
+        for name in list(site.processes):
+            site.stop(name)
+
+
+def test_the_first_recovery_file_restores_data_and_access_after_a_rotation(site):
+    site.type("a", "grant shop --prefix /shop/")
+    site.type("a", "grant shop --prefix /other/", "in use with other permissions")
+    site.type("a", "grant root --prefix /", "in use with other permissions")
+    site.type("a", "grant other --prefix /other/ --out shop", "holds other files")
+    with site.client("a", "shop/client") as shop:
+        shop.put(b"/shop/1", b"old key")
+        with pytest.raises(PermissionDenied):
+            shop.get(b"/other/1")
+    site.archive("a")
+    for stage in ("begin", "switch", "finish"):
+        site.type("a", f"rotate {stage}")
+        site.stop("a")
+        site.start("a")
+        if stage == "begin":
+            site.type("a", "grant shop --prefix /shop/")
+    with site.native_shop("a") as shop:
+        revision = shop.put(b"/shop/2", b"new key").header.revision
+    site.type("b", "init --restore recovery.secret", "still runs")
+    site.stop("a")
+    site.archive("a")
+
+    site.type("b", "init --restore recovery.secret")
+    site.start("b")
+    with site.client("b", "shop/client") as shop, site.client("b") as root:
+        found = shop.get_prefix(b"/shop/")
+        assert [each.value for each in found.kvs] == [b"old key", b"new key"]
+        assert found.header.revision > revision
+        root.user_delete("shop")
+        with pytest.raises(PermissionDenied):
+            shop.get(b"/shop/1")
+    with pytest.raises(AuthFailed), site.native_shop("b") as shop:
+        shop.get(b"/shop/1")
+    site.type("b", "grant shop --prefix /shop/", "as after a revocation")
+
+
+def test_members_join_and_one_is_replaced(site, tmp_path):
+    (tmp_path / "second").mkdir()
+    site.type("d", "init --archive second --dir foreign")
+    foreign = tmp_path / "foreign/join.secret"
+    foreign.write_text(foreign.read_text().replace(f":{site.ports['d']}", f":{site.ports['a']}"))
+    site.type("b", "join foreign/join.secret", "The secret belongs to another cluster")
+    site.type("a", "join foreign/join.secret", "belongs to another cluster than this machine")
+    site.type("b", "join a/join.secret --name a", "the name is in use")
+    site.type("b", "join a/join.secret --replace x", "must name one of a")
+    site.type("b", "join a/join.secret --replace a", "it is running")
+    own = (tmp_path / "a/join.secret").read_text()
+    (tmp_path / "moved").write_text(own.replace('/archive"', '/second"'))
+    site.type("b", "join moved", "the archive of another cluster")
+    site.type("b", "join a/join.secret --dry-run")
+    assert (len(site.members()), (tmp_path / "b").exists()) == (1, False)
+
+    site.join("b")
+    site.join("c")
+    site.stop("c")
+    wait_until(lambda: [e.state for e in site.members()] == ["ok", "ok", "missing"], "c is missed")
+    site.join("d", "--replace c")
+    wait_until(lambda: [e.name for e in site.members() if e.counts] == list("abd"), "d votes")
+    site.type("c", "join a/join.secret", "no longer in the cluster")
+
+    site.type("a", "rotate begin")
+    site.type("b", "rotate begin", "another member has begun")
+    site.type("a", "rotate switch", "does not accept the new keys yet")
+    site.type("c", "join b/join.secret --dir new", "older than the last step")
