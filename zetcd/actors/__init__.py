@@ -30,7 +30,4 @@ Files
     `stored_revisions` reads the past for watch. `event_loop` runs the actors that use asyncio.
     `etcd_listening` opens the listeners of the etcd API, and `slow_request_log` writes its lines about slow requests.
     `defect_log` logs the exceptions that end one connection or call instead of an actor.
-
-Not implemented
-    Several raft groups in one node: each actor serves one cluster.
 """

@@ -43,10 +43,9 @@ Files
     cluster_version  whose formats are written          checkpoint_content  what a checkpoint holds
     standby          executes replays, and says what a standby refuses; `standby_record` stores its role
 
-Not implemented
-    The quota while applying: gateways check it, refuse requests, and raise NOSPACE. The apply actor installs
-    snapshots.
-    A deletion of very many keys is one revision, as in etcd: the batches behind it wait.
+Limits
+    This package does not check the quota: gateways check it, refuse requests, and raise NOSPACE. As in etcd,
+    deleting very many keys takes one revision, and later batches wait for it.
 """
 
 from zetcd.apply.applier import Applier, ApplierOptions

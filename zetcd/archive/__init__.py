@@ -33,6 +33,6 @@ Files
     joining       which segments become one        named_points  marks: points with a name
     sealed_base   an encrypted base backup         summary       what a member shows of its archive
 
-Not implemented
-    Signatures: anybody with write access to the object store can forge an archive.
+Limits
+    Archives are not signed, so anybody with write access to the object store can forge one.
 """

@@ -26,8 +26,8 @@ Files
     limits   sets and removes limits      password_queue   who waits for bcrypt
     jwt      the claims of JSON web tokens        slices  walks over all users or roles
 
-Not implemented
-    Groups, permissions to deny, permissions for leases or members: etcd has none either.
+Limits
+    As in etcd, there are no groups, no deny rules, and no permissions on leases or members.
 """
 
 from zetcd.auth.grants import ROOT

@@ -22,6 +22,6 @@ Files
     member_state how far the member is                      member_files its checkpoints and its stopped store
     base_schedule  when a base backup is written            maintenance  scheduled proofs and pruning
 
-Not implemented
-    Restoring a part of the keys into a new cluster.
+Limits
+    A new cluster cannot be restored from a subset of the keys.
 """

@@ -33,8 +33,8 @@ Worked example
     >>> list(reader.bucket(b"key"))
     [(b'a', b'1')]
 
-Not implemented
-    Changing a file, buckets within buckets (etcd has none), other byte orders than little endian.
+Limits
+    Existing files cannot be modified. Nested buckets (etcd has none) and big-endian files are not supported.
 """
 
 from zetcd.bolt.reader import BoltReader

@@ -17,7 +17,4 @@ How it works
 
     `lean_start` keeps libraries that a member does not use out of its memory.
     `encryption_variables` notices an environment that asks for encryption in vain.
-
-Not implemented
-    Administration through the cluster: that is `zetcd.ctl` (`zetcdctl`), which knows nothing of the server.
 """

@@ -22,9 +22,9 @@ Worked example, ``periodic``, retention 1h, one write a second
         revision         1   361   721       3601         3961       7201
         compaction                           at 1 (none)  ...        at 3601: what was current an hour ago
 
-Not implemented
-    Resuming the schedule after a restart, which etcd lacks too. Samples are in memory, so the
-    first compaction comes a whole period after the start of the member that leads.
+Limits
+    As in etcd, the schedule does not survive a restart. Samples are kept in memory, so the first compaction comes a
+    whole period after the leader's process has started.
 """
 
 from zetcd.compactor.compactor import (

@@ -31,7 +31,7 @@ Worked example
     $ zetcdctl get name --write-out=fields | grep Value
     "Value" : "Ada"
 
-Not implemented
-    check datascale says so and exits with 1. So do the flags of discovery. Output
-    format protobuf. Flags of keep-alive and message sizes are accepted and change nothing.
+Limits
+    ``check datascale`` and the discovery flags report that they are not supported, and exit with status 1. There is
+    no protobuf output format. The keep-alive and message size flags are accepted but have no effect.
 """

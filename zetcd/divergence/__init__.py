@@ -35,8 +35,8 @@ Files
     decision     who differs → a repair or the alarm
     schedule     when a round begins, and a tally
 
-Not implemented
-    A digest does not notice what changes on a disk after it was written: checksums and the scrubber do.
+Limits
+    A digest does not detect data that changes on disk after it was written. Checksums and the scrubber do.
 """
 
 from zetcd.divergence.decision import Comparisons

@@ -29,8 +29,8 @@ Worked example: put a=1 (revision 2), delete a (3), put b=2 (4)
               0000000000000003_0000000000000000t   key "a"
               0000000000000004_0000000000000000    key "b" create 4 mod 4 version 1 value "2"
 
-Not implemented
-    A compaction of etcd's that was under way continues after the import, as etcd's own would.
+Limits
+    An import does not finish a compaction that etcd had begun. The member resumes it afterwards, as etcd would.
 """
 
 from zetcd.etcd_snapshot.exporting import Export

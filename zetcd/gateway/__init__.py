@@ -51,9 +51,8 @@ Files
     reads             the steps of each kind of read  read_queue        whose step is next
     checks, pending, options
 
-Not implemented
-    REDIRECT: a follower serves everything itself.
-    Slices for checking and encoding one request: the largest nested transaction takes one turn.
+Limits
+    A request is validated and encoded in a single turn, even the largest nested transaction.
 """
 
 from zetcd.gateway.options import GatewayOptions

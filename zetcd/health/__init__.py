@@ -32,8 +32,8 @@ Worked example
     >>> assess(ClusterView(7, MemberReport(1, "node1", "0.3.0"), members), now=0).summary
     'Writes through node1 are stopped. It reaches 1 of 3 voting members; 2 are needed.'
 
-Not implemented
-    The free space of disks is not assessed, nor whatever lies between a client and a member's listener.
+Limits
+    The verdict covers neither free disk space nor the network between a client and a member's listener.
 """
 
 from zetcd.health.assessment import assess, most_informed, unknown

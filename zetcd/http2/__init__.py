@@ -11,7 +11,4 @@ Files
 
 Sources
     RFC 9113 (HTTP/2), RFC 7541 (HPACK), "gRPC over HTTP2".
-
-Not implemented
-    Server push and priorities: gRPC uses neither.
 """

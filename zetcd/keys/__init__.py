@@ -7,6 +7,6 @@ Files
     encryption  encrypts what goes to disk
     unreadable  the advice for a file that cannot be read
 
-Not implemented
-    Key management services: keys are read from files.
+Limits
+    Keys are read from files. Key management services are not supported.
 """

@@ -18,9 +18,6 @@ How it works
 
 Files
     lessor       the leases                lease_queue  who is due next
-
-Not implemented
-    Limits on the rate of grants: `zetcd.gateway.auth.limits` enforces those.
 """
 
 from zetcd.lease.lessor import Lease, Lessor, LessorOptions

@@ -33,8 +33,8 @@ Worked example
         ...
     zetcd.errors.Unhealthy: etcdserver: unhealthy cluster (1 of 2 would be connected, 2 are needed)
 
-Not implemented
-    Joint consensus, and turning a voter into a learner: etcd's API has neither.
+Limits
+    As in etcd's API, there is no joint consensus, and a voter cannot be demoted to a learner.
 """
 
 from zetcd.membership.address_book import AddressBook

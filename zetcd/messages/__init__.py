@@ -58,6 +58,6 @@ Tags
     150-169 storage · 170-255 within the node · 300-319 a standby · 320-349 within the node.
     A tag is never reused; `codec.TAGS` is the registry.
 
-Not implemented
-    Compression, and separate raw frames for large values: a message is one ZeroMQ frame.
+Limits
+    A message is always one uncompressed ZeroMQ frame, even if it holds large values.
 """

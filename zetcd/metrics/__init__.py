@@ -33,8 +33,8 @@ Rules
     with the same labels from several actors are added up. The missing metrics of etcd, with reasons, are in
     ``docs/metrics.md``.
 
-Not implemented
-    Exemplars, OpenMetrics, compression.
+Limits
+    Exemplars, OpenMetrics and compression are not supported.
 """
 
 from zetcd.metrics.definitions import DEFINITIONS

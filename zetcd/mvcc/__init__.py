@@ -37,7 +37,7 @@ Files
     lease_keys   the keys of a lease                     encoded_keys  what lists have just sent
     recent_changes  what the writer has just written
 
-Not implemented
-    Storing the hashes of past compactions. Of keys deleted and not yet compacted a range still
-    visits one index entry each.
+Limits
+    The hashes of past compactions are not stored. A range may still visit one index entry for each key that has
+    been deleted but not yet compacted.
 """

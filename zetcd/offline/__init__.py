@@ -12,6 +12,6 @@ Files
     owner        keeps files that root writes owned by the member's user
     temporary_store  opens the store on which a log or an archive is replayed
 
-Not implemented
-    Repairing a damaged log. The member is refilled from the others, or restored.
+Limits
+    A damaged log cannot be repaired offline. The member refills it from the leader, or must be restored.
 """

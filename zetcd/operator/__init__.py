@@ -13,5 +13,6 @@ One task for each resource repeats three steps. It remembers nothing between the
     member_config   a member's TOML file          names       names, labels and URLs
     placement       where a pod may run
 
-Not implemented: ephemeral storage, which the chart has.
+Limits
+    Unlike the chart, the operator does not support ephemeral storage.
 """

@@ -93,10 +93,10 @@ Caveats
     * Reads rely on messages only, not on clocks; check-quorum and the lease that ignores candidates rely
       on clocks for liveness, never for safety.
 
-Not implemented
-    Joint consensus (several members changed at once, turning a voter into a learner); such changes are
-    refused or change nothing. Reads from a clock-based leader lease. Sending a snapshot's bytes: the core
-    names the snapshot, others carry it (`RawNode.report_snapshot`).
+Limits
+    There is no joint consensus: a request to change several members at once, or to demote a voter, is refused or
+    has no effect. Reads never rely on a clock-based leader lease. The core only names a snapshot; its caller
+    transfers the bytes and calls `RawNode.report_snapshot`.
 """
 
 from __future__ import annotations

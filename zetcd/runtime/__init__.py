@@ -21,7 +21,4 @@ Files
     jwt_keys          tokens that are signed with keys in files
     native_connections  which connection a native client's routing id belongs to
     native_keys       keys of the native port, and who may connect
-
-Not implemented
-    Shared memory between actors: a message is copied into and out of a socket buffer.
 """

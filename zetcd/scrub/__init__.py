@@ -23,10 +23,10 @@ Files
     round        the order of the checks        rows     walks over one table in slices
     history      records, index, lease keys     totals   state, small tables, counts, usage
 
-Not implemented
-    A key may name a lease that does not exist: etcd's files have such keys. Usage is added up at one revision,
-    and not compared if a compaction passes it meanwhile. A page that is replaced by an older copy of itself is
-    found only if another table contradicts it, or if it has another number of rows.
+Limits
+    A key that names a missing lease is not reported, because etcd's files contain such keys. Usage is summed at one
+    revision, and is not compared if that revision is compacted meanwhile. A page that was replaced by an older copy
+    of itself is detected only if another table contradicts it, or if its number of rows differs.
 """
 
 from zetcd.scrub.round import Scrub, check_newest, scrub_whole

@@ -22,6 +22,6 @@ Worked example, one member, ``snapshot-count = 10000``
     A checkpoint counts once its mark is durable in the log. The log below the oldest of those that are kept
     (``checkpoints-kept``) may be deleted, unless an archive or a member that receives a snapshot needs it.
 
-Not implemented
-    Incremental checkpoints: each one is a whole copy.
+Limits
+    Checkpoints are not incremental: each one holds the whole store.
 """

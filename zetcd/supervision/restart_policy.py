@@ -35,9 +35,6 @@ Invariants
 
 Must never count the silence of the supervisor itself (stopped, suspended, starved of CPU) as the
 silence of its actors.
-
-Not implemented
-    Restarting on a change of the configuration.
 """
 
 from __future__ import annotations

@@ -5,7 +5,4 @@ How it works
     `zetcd etcd`, and `etcd_lines` has the lines with which an etcd begins. `rate_limited_log` limits the rate of
     warnings that clients can cause. `outputs` writes to streams and files. A running member reaches them through
     `log_queue`, so that a blocked output stops no process.
-
-Not implemented
-    Sending logs anywhere: a member writes to its standard error or to files.
 """

@@ -23,6 +23,6 @@ Files
     files         opens and verifies snapshot files
     new_member    options that describe a member of a new cluster
 
-Not implemented
-    ``migrate``: there is one version of the tables.
+Limits
+    There is no ``migrate`` command: a member converts its own store.
 """

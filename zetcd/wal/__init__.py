@@ -27,14 +27,15 @@ Worked example
     replays as entry 1 of term 1 and entry 2 of term 2. If the power fails before the fdatasync of
     batch 2, any of its sectors may be missing (zeros); it is cut and the log is entries 1 and 2 of
     term 1. If a bit of batch 1 flips, batch 2 proves that batch 1 had been durable:
-    `WalCorruption`, and the member refuses to start. `docs/internals/wal-format.md` has every byte.
+    recovery raises `WalCorruption`. The member then replaces its log, or stops if it is the only voter.
+    `docs/internals/wal-format.md` describes every byte of formats 1 to 3.
 
     The shape of the log follows Raft §5.3 (overwriting a conflicting suffix) and §7 (a snapshot
     replaces a prefix); telling a torn write from corruption follows "Protocol-Aware Recovery"
     (FAST'18).
 
-Not implemented
-    Repairing a damaged entry from a peer: a member whose log is corrupt has to leave the cluster
-    and join again. Compression, and reuse of old segment files. Format versions other than 1
-    and 2. Encryption: gateways encrypt the data of entries.
+Limits
+    A damaged entry is not repaired in place: the member replaces its whole log from the leader
+    (`zetcd.supervision.repair_policy`). Segments are neither compressed nor reused. The log encrypts nothing
+    itself, because gateways encrypt the data of entries.
 """

@@ -82,10 +82,9 @@ What etcd does differently
     header even if more is to follow; here the header says up to where the watcher is complete. A
     key that is empty with an empty range_end stands for the whole keyspace.
 
-Not implemented
-    Permission checks (the gateway makes them, with `watched_range`). Limits on streams and
-    watchers per session, the read index of a watcher "from now", and the end of streams that want a
-    leader (all the gateway's).
+Limits
+    Several duties are left to the gateway. It checks permissions (with `watched_range`), limits the streams and
+    watchers of a session, gets the read index for a watcher "from now", and closes streams that require a leader.
 """
 
 from zetcd.watch.hub import Hub, WatchOptions

@@ -10,7 +10,4 @@ How it works
     `store_encryption` encrypts the store with another key, and `store_conversion` gives it the cluster's format.
     `store_moves` keeps a store in memory within its budget.
     `metrics` has what apply measures; `log_lines` logs alarms and changes of users.
-
-Not implemented
-    Executing anything: that is `zetcd.apply`.
 """

@@ -6,7 +6,4 @@ How it works
     `tokens` chooses the kind of tokens. `accepting` lets a burst of connections in before background work continues.
     `refusals` logs and counts what is ended because something is full.
     `gateway_actor` and `etcd_gateway_actor` add their clients.
-
-Not implemented
-    Anything about requests: that is in `zetcd.gateway`.
 """

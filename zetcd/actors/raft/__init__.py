@@ -19,7 +19,4 @@ How it works
     lost_log        logs that this member's log was lost, and how to join again
     health          exchanges health reports with the other members; what raft knows of who may answer
     metrics         what raft measures
-
-Not implemented
-    Decisions of consensus: those are in `zetcd.raft`.
 """

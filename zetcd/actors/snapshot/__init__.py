@@ -7,7 +7,4 @@ How it works
     `divergence_check` compares members by the hashes of `hash_jobs`, and `auto_compaction` proposes compactions.
     `space_watch` forecasts when the store is full, with what `store_measure` finds in it.
     `scrubber` reads the store, the checkpoints and the log in search of damage.
-
-Not implemented
-    Sending snapshots to a store. Continuous backup is a separate process: `zetcd.backup`.
 """

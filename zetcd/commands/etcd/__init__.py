@@ -32,7 +32,7 @@ Differences to etcd on purpose
     An unknown key in a file causes a warning. Self-made certificates live in ``<data-dir>/fixtures``, as
     etcd's do. The exit code after a signal is that of the signal, as etcd's is.
 
-Not implemented
-    ``etcd gateway`` and ``etcd grpc-proxy``; discovery; detection of the machine's default address
-    for what is advertised (etcd does it when it listens on every interface).
+Limits
+    ``etcd gateway``, ``etcd grpc-proxy`` and discovery are not supported. Unlike etcd, a member that listens on
+    every interface does not detect the machine's default address in order to advertise it.
 """

@@ -50,9 +50,9 @@ Files
     waiting_calls   calls that wait until the gateway has room
     proto           etcd's protobuf messages
 
-Not implemented
-    Hash is the hash of the history, as HashKV. RangeStream takes no sort order, as in etcd.
-    Errors that etcd does not have use zetcd's own texts.
+Limits
+    Hash returns the hash of the key history, as HashKV does. As in etcd, RangeStream accepts no sort order. Errors
+    that etcd does not have use zetcd's own texts.
 """
 
 from zetcd.gateway.etcd.gateway import EtcdGateway, EtcdReady, transport_options

@@ -7,6 +7,6 @@ Files
     replies        answers → frames
     watch_frames   the frames of watch streams
 
-Not implemented
-    REDIRECT frames.
+Limits
+    The gateway never sends REDIRECT frames.
 """

@@ -39,10 +39,10 @@ Files
 
     The command line is `zetcd.commands.check`.
 
-Not implemented
-    Repair: a damaged member is removed from the cluster and added again with an empty directory.
-    A store that the next start would discard anyway (not closed, and the machine has been booted
-    since) is not checked: skipped, which is not passed.
+Limits
+    The check only reports damage; a running member repairs itself (`zetcd.supervision.repair_policy`). A store that
+    the next start would discard anyway, because it was not closed before a reboot, is reported as skipped, which
+    does not count as passed.
 """
 
 from zetcd.offline.check.check import CheckOptions, check_member

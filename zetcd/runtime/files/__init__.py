@@ -16,6 +16,6 @@ How it works
     `background` accesses files in a thread, for loops that must not wait for a disk.
     `disk_errors` has the messages for disk failures.
 
-Not implemented
-    Any retry: a write or sync that fails ends the process.
+Limits
+    A failed write or sync is never retried: it ends the process.
 """

@@ -9,6 +9,6 @@ How it works
     The store is in memory while it fits: `memory_directory` finds a tmpfs, `memory_budget` says what fits, and
     `placement` chooses between the two `places`. `saved_file` copies the file from one to the other.
 
-Not implemented
-    Waiting for the disk: the log is the truth, and the store is rebuilt from it.
+Limits
+    Commits do not wait for the disk. The log is the source of truth, and the store is rebuilt from it.
 """

@@ -6,7 +6,4 @@ How it works
     `snapshot_socket` carry snapshots over the port of the members, at the `pace` that was set. `member_query`
     asks a running cluster who its members are. With TLS all traffic goes through `tunnel`, by `socks`,
     and `piped_connection` joins the ends.
-
-Not implemented
-    Discovery of members that nobody named.
 """

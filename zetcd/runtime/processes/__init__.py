@@ -9,6 +9,6 @@ How it works
     `workers` runs bcrypt on several cores.
     `core_files` keeps the memory of a crashed process off the disk.
 
-Not implemented
-    Anything but Linux.
+Limits
+    Only Linux is supported.
 """

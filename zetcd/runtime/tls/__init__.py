@@ -7,6 +7,6 @@ How it works
     with one. `relay` carries the traffic between members, `peer_connector` makes its connections to them, and
     `peer_hosts` finds those that name servers do not know yet. `handshakes` explains failed handshakes.
 
-Not implemented
-    TLS for clients of the native protocol.
+Limits
+    The native client protocol does not use TLS; it is encrypted with CURVE.
 """

@@ -4,6 +4,6 @@ Packages, services, messages, names and numbers are etcd's: its clients depend o
 modules are made when zetcd is installed (`hatch_build.py` in the repository) and are not kept in
 version control; ``python hatch_build.py`` regenerates them after a change.
 
-Not implemented
-    etcd's internal messages (its log, its peers), and server reflection, which etcd lacks too.
+Limits
+    etcd's internal log and peer messages are not included. As in etcd, there is no server reflection.
 """

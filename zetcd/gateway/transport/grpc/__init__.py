@@ -84,12 +84,12 @@ Files
 Sources
     RFC 9113 (HTTP/2), RFC 7541 (HPACK), "gRPC over HTTP2", gRPC proposals A8 and A9 (keep-alive).
 
-Not implemented
-    Compressed answers: they are always identity, which every client must accept. Message encodings
-    other than gzip are refused with UNIMPLEMENTED, as gRPC specifies. Metadata of our own in answers,
-    beside status, text and details. Priorities of RFC 7540: read and ignored, as RFC 9113 advises.
-    Server push. Requests that are not gRPC: `serve_requests` hands them on, else they get 415 or 405.
-    Frames larger than 16 KiB, in either direction.
+Limits
+    Responses are never compressed; every client must accept the identity encoding. Requests compressed with
+    anything but gzip are refused with UNIMPLEMENTED, as gRPC specifies. Responses carry no metadata other than the
+    status, its text and its details. RFC 7540 priorities are ignored, as RFC 9113 advises, and there is no server
+    push. Requests that are not gRPC are passed on if `serve_requests` was called, and otherwise get 415 or 405.
+    Frames are limited to 16 KiB in both directions.
 """
 
 from zetcd.gateway.transport.grpc.connection import connection_of

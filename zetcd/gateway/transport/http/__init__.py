@@ -49,9 +49,10 @@ Files
     web_socket    who may switch to WebSocket       frames         what is said then
     backlog       background work, in turns         json_writer    protobuf → JSON in steps
 
-Not implemented
-    HTTP/2, from which `zetcd.gateway.transport.stream_requests` translates. Extensions and subprotocols of
-    WebSocket. Compressed bodies, in either direction. Answers have no Date.
+Limits
+    This package does not speak HTTP/2; `zetcd.gateway.transport.stream_requests` translates such requests.
+    WebSocket extensions and subprotocols are not supported, nor are compressed bodies in either direction.
+    Responses have no Date header.
 """
 
 from zetcd.gateway.transport.http.connection import HttpEvent
