@@ -360,7 +360,7 @@ class InvalidArgument(_Invalid, number=110, text="zetcd: invalid argument"):
 class Problem(NamedTuple):
     """One thing wrong with a configuration."""
 
-    #: As written in the file, for example ``raft.inflight-bytes-max``.
+    #: The setting as it is written in the file, for example ``raft.inflight-bytes-max``.
     key: str
     #: The value found, as text; empty if it is missing.
     value: str

@@ -18,8 +18,8 @@ from typing import Final, NamedTuple
 
 #: Lookups that may hang at the same time.
 _LOOKUPS_MAX: Final = 256
-#: Those of one name. A resolver asks a silent name server again after 5 s only: with one lookup begun each
-#: second, an answer is there a second after the name server is.
+#: Limit on concurrent lookups of one name. A resolver retries a silent name server only after 5 s. Starting one
+#: lookup each second gives an answer within a second of the name server's return.
 _LOOKUPS_OF_NAME_MAX: Final = 5
 #: Names whose addresses are remembered.
 _KNOWN_MAX: Final = 256

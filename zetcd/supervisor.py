@@ -169,7 +169,7 @@ class Supervisor:
         self._traffic = NodeTraffic(config.name, gateway_addresses(config))
         self._repairs = Repairs(config)
         self._repairing = Repairing(None)
-        #: Of the living raft.
+        #: The view from the running raft actor.
         self._view: ClusterView | None = None
         self._names = NameLookups()
         #: What was said last of each name that could not be looked up.

@@ -13,7 +13,7 @@ class TokenBucket:
         self.per_second = float(per_second)
         self._burst = float(burst)
         self._filled_at = now
-        #: As of the last `fill`. The owner may add some, or take more than there are: a debt that time pays.
+        #: Tokens as of the last `fill`. The owner may add some, or overdraw them; later fills repay the debt.
         self.tokens = float(burst)
 
     def fill(self, now: float) -> None:

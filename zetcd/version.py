@@ -7,7 +7,7 @@ from typing import Final
 
 #: The release of etcd whose API is served: clients decide by it what they may use, members who may join.
 API_VERSION: Final = "3.6.14"
-#: Its major and minor: a cluster's version in ``Downgrade`` and metrics, etcdctl's "API version".
+#: The API's major and minor version: a cluster's version in ``Downgrade`` and metrics, etcdctl's "API version".
 API_MINOR: Final = API_VERSION.rpartition(".")[0]
 #: A cluster's version where etcd writes it with a patch: in ``/version`` and in the files of its store.
 CLUSTER_VERSION: Final = f"{API_MINOR}.0"
@@ -34,7 +34,7 @@ LOG_VERSION: Final = 4
 LOG_VERSION_PREVIOUS: Final = 3
 #: The earlier releases that have `LOG_VERSION` too. A roll-back to one of them needs no preparation.
 SAME_FORMATS: Final = ("0.4",)
-#: By log version.
+#: The first release of each log version.
 _FIRST_RELEASES: Final = ("0.1.0", "0.2.0", "0.2.0", "0.3.0", "0.4.0")
 _RELEASE: Final = re.compile(r"\d[\w.+-]{0,31}", re.ASCII)
 

@@ -29,7 +29,7 @@ class LogFormat:
         self._storage = storage
         self._releaser = releaser
         self._version = ClusterVersion()
-        #: As in `LogSize`.
+        #: See `LogSize.checkpoint_floor`.
         self.checkpoint_floor: Index = 0
 
     @property

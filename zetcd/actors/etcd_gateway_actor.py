@@ -82,7 +82,7 @@ class EtcdGatewayActor(GatewayActor[EtcdGateway]):
         self._is_turn_due = False
         self._accepting = Accepting(self._suspend)
         self._is_suspended = False
-        #: With ``standby.pass-to``, from when clients are admitted until they are served here.
+        #: The relay for ``standby.pass-to``. It exists from when clients are admitted until they are served here.
         self._pass_through: PassThrough | None = None
         #: A read index was applied since this process started.
         self._is_current = False

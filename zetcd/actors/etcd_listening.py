@@ -46,7 +46,7 @@ class Listeners(NamedTuple):
     http: Sequence[Listener] = ()
     #: Endpoints for monitoring only.
     metrics: Sequence[Listener] = ()
-    #: As `clients`, but a standby never passes them through.
+    #: Client listeners whose connections a standby never passes through.
     own: Sequence[Listener] = ()
 
     @property
@@ -105,7 +105,7 @@ class EtcdListening:
         self._http = http
         self._warnings = RateLimitedLog()
         self._tls: ServerSide | None = None
-        #: For listeners that speak no gRPC.
+        #: TLS settings of the listeners that do not speak gRPC.
         self._http_tls: ServerSide | None = None
         #: Which certificates are in use, and when they expire.
         self.samples: tuple[Figure, ...] = ()

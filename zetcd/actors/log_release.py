@@ -53,7 +53,7 @@ class ReleaseOptions(NamedTuple):
         return self._replace(archive_path=f"{wal_dir}/{HOLD_NAME}")
 
 
-#: Those of a configuration that says nothing.
+#: The options of the default configuration.
 DEFAULT_RELEASE: Final = ReleaseOptions()
 
 
@@ -66,7 +66,7 @@ class LogReleaser:
         self._options = options
         #: A restart needs the log above it.
         self.kept_index: Index = 0
-        #: Up to here nothing is kept for followers that are a little behind.
+        #: Index up to which entries are no longer kept for slightly lagging followers.
         self._dropped: Index = 0
         self._raft_index: Index = 0
         #: What an archive said last; None = there is none.

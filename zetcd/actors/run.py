@@ -44,8 +44,8 @@ MODULES: Final = {
     ActorRole.AUDIT: "zetcd.actors.audit_actor",
 }
 
-#: These do not interrupt a running process. raft does, so that a heartbeat does not wait for a client.
-#: On busy cores these are woken up later and find more to do at once (docs/decisions/0091-consensus-runs-first.md).
+#: Actors that do not preempt a running process. raft does, so that a heartbeat does not wait for a client. On busy
+#: cores these actors wake later and find more to do at once (docs/decisions/0091-consensus-runs-first.md).
 _LATER: Final = frozenset(
     {
         ActorRole.WAL,
@@ -84,7 +84,7 @@ class ActorSetting:
     clock: Clock
     #: Already bound and connected.
     mailbox: Mailbox
-    #: For sockets beside the mailbox (peers, clients).
+    #: ZeroMQ context for sockets other than the mailbox (peers, clients).
     context: zmq.Context[zmq.Socket[bytes]]
 
 

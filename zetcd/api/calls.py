@@ -55,31 +55,31 @@ class Permitted(Enum):
     USER = 2
     #: Users with the role root.
     ADMIN = 3
-    #: That depends on its fields: it has a check in `zetcd.auth.rules`.
+    #: Permission depends on the request's fields, and is checked in `zetcd.auth.rules`.
     BY_CHECK = 4
 
 
 class Authorized(Enum):
     """Where the caller's permission is checked, while authentication is on."""
 
-    #: In the transaction that reads the answer. A log-in needs no identity: it may carry an old token.
+    #: Checked in the transaction that reads the answer. A log-in needs no identity: it may carry an old token.
     WHEN_READ = 1
-    #: By apply or the leader. The gateway only refuses early, without looking at the keys of leases.
+    #: Checked by apply or the leader. The gateway only refuses early, without looking at the keys of leases.
     LATER = 2
-    #: By the gateway, before the request is routed.
+    #: Checked by the gateway, before the request is routed.
     FIRST = 3
 
 
 class Counted(Enum):
     """Which limits on requests it counts towards."""
 
-    #: Those of its user and of the prefixes of its keys.
+    #: The limits of the user, and of the prefixes of the request's keys.
     KEYS = 1
-    #: That of its user.
+    #: The user's limit.
     USER = 2
-    #: That of its user, unless the user is an administrator.
+    #: The user's limit, unless the user is an administrator.
     UNLESS_ADMIN = 3
-    #: That of its user, unless the user owns the lease, whose grant was counted.
+    #: The user's limit, unless the user owns the lease, whose grant was already counted.
     UNLESS_OWNER = 4
     #: A renewal of a lease, or a fence: see `zetcd.gateway.auth.limits`.
     RENEWAL = 5
@@ -127,15 +127,15 @@ class Row(Struct, frozen=True):
 
     request: type[Message]
     response: type[Message]
-    #: Its method of gRPC; "" = it has none, or one of `COMPOSED`.
+    #: The call's gRPC method; "" if it has none, or if the method is in `COMPOSED`.
     grpc_path: str = ""
-    #: Its paths in the JSON gateway; everything is POST.
+    #: The call's paths in the JSON gateway, all of which take POST.
     json_paths: tuple[str, ...] = ()
     route: Route = Route.LOG
     permitted: Permitted = Permitted.ADMIN
     authorized: Authorized = Authorized.FIRST
     counted: Counted = Counted.UNLESS_ADMIN
-    #: With `Counted.KEYS`: returns the key by whose prefixes it counts. A transaction counts by all of its keys.
+    #: Returns the key whose prefixes are charged under `Counted.KEYS`. A transaction is charged for all of its keys.
     key_of: Callable[[Any], bytes] = attrgetter("key")
     audited: Audited = Audited.VITAL
     #: Fields that its audit line shows, as ``field`` or ``field:name in the line``. Never a value or a secret.
@@ -144,7 +144,7 @@ class Row(Struct, frozen=True):
     forbidden: Forbidden = Forbidden.NEVER
     #: A client holds it back while a fence is pending. A serializable range never waits.
     waits_for_fence: bool = True
-    #: It asks a member about itself, so the member answers in every state, as a learner too.
+    #: The call asks a member about itself, so the member answers in every state, even as a learner.
     is_status: bool = False
     #: A learner serves it over the etcd API, although it is neither a status nor serializable.
     is_for_learners: bool = False

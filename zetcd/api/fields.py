@@ -67,7 +67,7 @@ class Field(Struct, frozen=True):
     #: The type of its value, or of each of its values.
     hint: object
     is_repeated: bool
-    #: It is a message, or None.
+    #: The field holds either a message or None.
     is_optional: bool
     is_unsigned: bool
     is_wrapped: bool

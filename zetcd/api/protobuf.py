@@ -162,7 +162,7 @@ def _key_value(raw: int | bytes) -> KeyValue:
 class _Plan(NamedTuple):
     """How messages of one kind are read."""
 
-    #: By number of the field: place in the struct, how it is read, whether there may be many.
+    #: Maps a field number to the field's position in the struct, its reader, and whether it is repeated.
     places: dict[int, tuple[int, Callable[[int | bytes], object], bool]]
     #: What the struct has where a message has nothing.
     missing: list[object]

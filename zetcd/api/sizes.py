@@ -28,7 +28,7 @@ class Largest:
     def __init__(self, request: SizesRequest, limit: int) -> None:
         """Begin with the first page; keep ``limit`` children, at least one."""
         self.request: SizesRequest | None = request
-        #: Of all children, also those that are not kept.
+        #: The total of all children, including those that are not kept.
         self.total = ChildSize(request.prefix, is_prefix=True)
         self.child_count = 0
         self._limit = limit

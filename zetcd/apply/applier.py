@@ -141,7 +141,7 @@ class Applier:
             #: How many keys live where; read-only for others.
             self.key_counts = KeyCounts()
             self.key_counts.restore(transaction, self.state)
-            #: Over the effects of all entries; read-only for others.
+            #: Digest of the effects of all entries; other classes only read it.
             self.digest = RunningDigest(transaction, self.state.consistent_index)
             lessor.restore(tables.load_leases(transaction))
 

@@ -55,7 +55,7 @@ class Backlog:
         self.ended: set[LeaseID] = set()
         #: The least remaining TTL that is written for a lease; 0 = its checkpoint is only cleared.
         self.checkpoints: dict[LeaseID, int] = {}
-        #: Their last checkpoint is one of 0.
+        #: Leases whose last checkpoint has a remaining TTL of 0.
         self.cleared: set[LeaseID] = set()
         #: Users or roles change.
         self.changes_permissions = False

@@ -214,7 +214,7 @@ class BatchExecution:
         self._role = role
         self._members = members
         self._abilities = abilities
-        #: Of the batch that is being executed, as in `ProposalBatch`.
+        #: The callers of the batch that is being executed; see `ProposalBatch`.
         self.callers: tuple[Caller, ...] = ()
         self.caller_of = b""
         self.is_internal = False
@@ -222,9 +222,9 @@ class BatchExecution:
         #: What its requests so far count towards `_ENTRY_RESPONSE_BYTES_MAX`.
         self._response_bytes = 0
         self._position = 0
-        #: Of the last request that was authorized.
+        #: The caller of the last request that was authorized.
         self._caller = _NOBODY
-        #: Of the entry that is being executed.
+        #: Index of the entry that is being executed.
         self.index: Index = 0
         self.term: Term = 0
         self.now = now

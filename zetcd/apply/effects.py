@@ -21,7 +21,7 @@ from zetcd.mvcc.backend import ReadTable, Table, WriteTable, WriteTransaction
 
 _extend: Final = google_crc32c.extend
 
-#: They follow from the records of REV, and the scrubber checks that they do.
+#: Tables that are derived from the records in REV. The scrubber checks that they agree with it.
 _DERIVED_TABLES: Final = frozenset({Table.INDEX, Table.LEASE_KEYS, Table.COUNT})
 #: Rows of META that are a member's own, or that depend on which releases it has run.
 _LOCAL_META: Final = (tables.IDENTITY_KEY, tables.LOG_VERSION_PREFIX, FENCE_PREFIX)

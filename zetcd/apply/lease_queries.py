@@ -76,7 +76,7 @@ class LeaseQueriesReady(NamedTuple):
     """What to do after a turn."""
 
     answers: tuple[LeaderAnswer, ...]
-    #: To be proposed in a `LeaseCheckpointRequest` with the current term.
+    #: Checkpoints to propose in a `LeaseCheckpointRequest` with the current term.
     checkpoints: tuple[LeaseCheckpoint, ...]
 
 

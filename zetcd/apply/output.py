@@ -58,7 +58,7 @@ class ApplyCounts:
         self.failed_kinds: dict[type[Message], int] = {}
         #: Changes of keys.
         self.events = 0
-        #: Those that deleted a key.
+        #: Changes that deleted a key.
         self.deletes = 0
         #: Transactions executed.
         self.txns = 0
@@ -76,13 +76,13 @@ class ApplyOutput:
 
     def __init__(self) -> None:
         """Start with nothing."""
-        #: In log order; only batches whose origin is on this node.
+        #: Results of the batches that originated on this node, in log order.
         self.results: list[ResultsDue] = []
-        #: For watch, in revision order. Those with very many changes are missing: watch reads them from the store.
+        #: Events for watch, in revision order. Very large revisions are omitted: watch reads them from the store.
         self.revisions: list[RevisionEvents] = []
         #: Membership changes applied, in log order.
         self.conf_changes: list[ConfChange] = []
-        #: Those of them that were asked for on this node.
+        #: The applied membership changes that were requested on this node.
         self.changes_due: list[ChangeDue] = []
         #: The member table has changed (membership or attributes).
         self.has_new_members = False

@@ -84,7 +84,7 @@ class RunningDigest:
         stored = load_digest(transaction, applied)
         self.is_running: bool = stored is not None
         stored = stored or StoredDigest(applied, 0, 0, 0, 0, b"")
-        #: Of the entry that is being executed.
+        #: Effects of the entry that is being executed.
         self.effects = Effects()
         self._index = applied
         self._value = stored.value

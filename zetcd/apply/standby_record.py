@@ -9,7 +9,7 @@ from zetcd.messages.standby import StandbyRecord
 from zetcd.mvcc.backend import ReadTransaction, Table, WriteTransaction
 
 STANDBY_KEY: Final = b"standby"
-#: That of a store without the key.
+#: The record that is assumed if the store has none.
 NO_RECORD: Final = StandbyRecord()
 _DECODER: Final = decoder_of(StandbyRecord)
 

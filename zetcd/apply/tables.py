@@ -37,14 +37,14 @@ _ENCRYPTED_SCHEMA_VERSION: Final = 3
 _EXTENDED_LIMITS_SCHEMA_VERSION: Final = 4
 #: A user has a budget, or a limit on connections. Version 0.2.0 would ignore it.
 _BUDGETS_SCHEMA_VERSION: Final = 5
-#: By the cluster's log version: the newest schema version of that release, which all earlier ones refuse.
+#: Maps the cluster's log version to that release's newest schema version, which all earlier releases refuse.
 _CLUSTER_SCHEMA_VERSIONS: Final = {3: 5, 4: 6}
 
 _CONF_STATE_KEY: Final = b"conf_state"
 #: Key of META that says whose store it is.
 IDENTITY_KEY: Final = b"identity"
 _LEASE: Final = struct.Struct(">QQ")
-#: Behind the record of a lease: a byte of these flags, then its owner. Nothing, if there is neither.
+#: Lease flags. A lease's record is followed by a flags byte and its owner, unless it has neither.
 _ENDS_WITH_KEYS: Final = 1
 _INHERITED: Final = 2
 _MEMBER_KEY: Final = struct.Struct(">Q")
@@ -69,7 +69,7 @@ DIGEST_KEY: Final = b"digest"
 class Abilities(NamedTuple):
     """What a member has said that it can do."""
 
-    #: As `zetcd.version.LOG_VERSION`; 0 = version 0.1.0.
+    #: The member's `zetcd.version.LOG_VERSION`; 0 = version 0.1.0.
     log_version: int = 0
     #: Ids of its encryption keys, ascending.
     encryption_keys: tuple[int, ...] = ()

@@ -15,7 +15,7 @@ import google_crc32c
 
 from zetcd.scalars import Index
 
-#: In the directory of the log.
+#: Name of the hold file in the log's directory.
 HOLD_NAME: Final = "archived"
 FORMAT_VERSION: Final = 1
 

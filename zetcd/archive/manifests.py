@@ -31,11 +31,11 @@ _Record = TypeVar("_Record", bound=msgspec.Struct)
 class HistoryRecord(msgspec.Struct, frozen=True):
     """The history whose entries a folder has."""
 
-    #: In hexadecimal.
+    #: The history id in hexadecimal.
     history_id: Annotated[str, msgspec.Meta(pattern="^[0-9a-f]{16}$")]
     #: When it was first archived, in milliseconds since 1970.
     began_ms: int
-    #: It was founded with an empty store, though the archive had another history of its cluster.
+    #: The history began with an empty store, although the archive had another history of the same cluster.
     began_empty: bool = False
 
 
@@ -57,7 +57,7 @@ class Manifest(msgspec.Struct, frozen=True):
     written_ms: int
     #: None = unknown: version 0.2.0 wrote the base backup.
     keys: KeySet | None = None
-    #: Of the file as it is stored; empty = unknown.
+    #: Checksum of the file as it is stored; empty if unknown.
     sha256: str = ""
 
     @property

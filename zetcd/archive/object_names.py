@@ -36,7 +36,7 @@ class SegmentName(NamedTuple):
     #: Short running digests before the first entry and after the last one.
     before: str
     after: str
-    #: Its entries are encrypted.
+    #: The segment's entries are encrypted.
     is_sealed: bool = False
 
     def __str__(self) -> str:
@@ -53,7 +53,7 @@ class BaseName:
     term: Term
     #: Short digest of the checkpoint.
     digest: str
-    #: It is encrypted.
+    #: The base backup is encrypted.
     is_sealed: bool = False
     #: Tells it from a copy of the same checkpoint that is encrypted for other recipients; usually empty.
     copy: str = ""

@@ -29,7 +29,7 @@ class Retention(NamedTuple):
 
     #: Every point of this many seconds before now.
     seconds: float
-    #: Before that, one base backup for each of this many days, and weeks. Days without one do not count.
+    #: Numbers of daily and weekly base backups to keep from before that period. Days without one do not count.
     daily: int = 0
     weekly: int = 0
 

@@ -23,7 +23,7 @@ class Waiting(NamedTuple):
     entries: int
     #: Bytes that the log has grown by since the last segment.
     log_bytes: int
-    #: Since the first of them was seen.
+    #: Time since the first waiting entry was seen.
     seconds: float
 
 
@@ -42,7 +42,7 @@ class SinceBase(NamedTuple):
     base_bytes: int
     last: Index
     segments: int
-    #: As they are stored.
+    #: Stored size of the segments.
     segments_bytes: int
     #: Something is missing behind the base backup, so the newest entries cannot be restored.
     is_broken: bool = False

@@ -37,7 +37,7 @@ class SealedIndex(Message, frozen=True):
 
     cluster_id: int
     revision: Revision
-    #: Of the checkpoint.
+    #: Size of the checkpoint.
     content_bytes: int
     slice_bytes: int
     #: Bytes of each slice, as it is stored.

@@ -54,7 +54,7 @@ class Timestamp(Message, frozen=True):
     #: Milliseconds since 1970 at which everything up to ``index`` had been committed.
     wall_ms: int
     index: Index
-    #: Of the store at ``index``; 0 = not known.
+    #: Revision of the store at ``index``; 0 if unknown.
     revision: Revision = 0
 
 
@@ -64,9 +64,9 @@ class SealedPart(Message, frozen=True):
     last: Index
     #: Running digest after the last entry.
     after: bytes
-    #: As they are stored.
+    #: Size of the entries as they are stored.
     stored_bytes: int
-    #: Before they were deflated.
+    #: Size of the entries before compression.
     content_bytes: int
 
 

@@ -14,7 +14,7 @@ import msgspec
 from zetcd.archive.times import time_text
 from zetcd.scalars import Index, Revision
 
-#: In the directory of the log.
+#: Name of the summary file in the log's directory.
 SUMMARY_NAME: Final = "archived.json"
 
 _PROOF: Final = re.compile(r"proofs/00000([0-9a-f]{11})-([0-9a-f]{16})")

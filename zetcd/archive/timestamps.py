@@ -18,7 +18,7 @@ from zetcd.scalars import Index, Revision, Term
 
 #: A member that has its leader back begins to get the missed entries within this time.
 _CATCH_UP_MS_MIN: Final = 2000
-#: Under load it is assumed to need as long for them as it was away, and at most this time.
+#: Upper limit of the catch-up time. Under load, a member is assumed to need as long as it was away.
 _CATCH_UP_MS_MAX: Final = 600_000
 
 
@@ -28,7 +28,7 @@ class Applied:
 
     index: Index
     revision: Revision
-    #: Of the entry at ``index``; 0 = unknown.
+    #: Term of the entry at ``index``; 0 if unknown.
     term: Term = 0
 
 

@@ -17,11 +17,11 @@ class _Claims(msgspec.Struct, omit_defaults=True):
     """The claims that are checked; others do not matter."""
 
     username: str
-    #: To Go and JavaScript 7.0 is the same as 7.
+    #: The auth revision. It may be a float, because Go and JavaScript treat 7.0 as 7.
     revision: int | float
     exp: int | float | None = None
     nbf: int | float | None = None
-    #: Of any type, because they are ignored unless the options name them.
+    #: These claims may have any type, because they are ignored unless the options name them.
     aud: object = None
     iss: object = None
 

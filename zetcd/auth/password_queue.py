@@ -41,7 +41,7 @@ class PasswordQueue(Generic[S]):
     def __init__(self) -> None:
         """Start empty."""
         self._checks: dict[_Check, list[tuple[S, PasswordCheck]]] = {}
-        #: By address, in the order of their turns.
+        #: The waiting clients by address, in the order of their turns.
         self._clients: dict[str, _Client] = {}
         self._hashes: deque[tuple[S, PasswordHash]] = deque()
 

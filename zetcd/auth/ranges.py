@@ -6,7 +6,7 @@ from bisect import bisect_right
 from collections.abc import Iterable
 from typing import Final
 
-#: As a ``range_end``: from the key on, without end.
+#: The ``range_end`` that selects the key and every key after it.
 FROM_KEY: Final = b"\0"
 
 

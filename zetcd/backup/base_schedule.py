@@ -31,7 +31,7 @@ from zetcd.runtime.files.checkpoints import CheckpointFiles
 from zetcd.scalars import Index, Revision
 from zetcd.snapshot.checkpoint_format import PARTIAL_SUFFIX, CheckpointName
 
-#: Between two base backups for the same change of keys; doubles, because members may disagree about keys for days.
+#: Pause between base backups for the same change of keys. It doubles, because members may disagree for days.
 _KEY_PAUSE_SECONDS_MIN: Final = 5.0
 _KEY_PAUSE_SECONDS_MAX: Final = 6 * 3600.0
 #: A member that runs and has not begun the wanted checkpoint in this time is reported.

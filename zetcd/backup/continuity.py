@@ -61,7 +61,7 @@ class LogFacts(NamedTuple):
 
     directory: Path
     committed: Index
-    #: Its history id in hexadecimal; empty = it has none yet.
+    #: The log's history id in hexadecimal; empty if it has none yet.
     history: str
     #: An archiver has recorded progress beside it.
     was_archived: bool

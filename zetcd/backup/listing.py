@@ -27,7 +27,7 @@ class Restorable(msgspec.Struct, frozen=True):
     first_revision: Revision
     #: The last one that is known; there may be some more. 0 = none is known.
     last_revision: Revision
-    #: In UTC; empty = unknown.
+    #: The earliest restorable time, in UTC; empty if unknown.
     first_time: str
     last_time: str
     first_entry: Index
@@ -49,7 +49,7 @@ class KeysFrom(msgspec.Struct, frozen=True):
     """The keys that a restore needs, from one point until the next such record."""
 
     first_entry: Index
-    #: It applies from about this revision on.
+    #: The approximate revision from which these keys are needed.
     first_revision: Revision
     #: All of them.
     disk_keys: tuple[str, ...]

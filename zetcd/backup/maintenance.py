@@ -28,7 +28,7 @@ from zetcd.runtime.files.archive_hold import read_summary, write_summary
 from zetcd.scalars import Index
 from zetcd.snapshot.checkpoint_format import CheckpointName
 
-#: Between two listings of the whole archive. A large archive is listed less often.
+#: Interval between listings of the whole archive. A large archive is listed less often.
 _REVIEW_SECONDS: Final = 60.0
 _REVIEW_SECONDS_PER_SEGMENT: Final = 0.05
 #: Clocks of members may differ by this much without a warning.
@@ -64,9 +64,9 @@ class ArchiveMaintenance:
         self._thread = ThreadPoolExecutor(1)
         self._stop = Event()
         self._running: tuple[str, Future[None]] | None = None
-        #: By task, the error of its last attempt.
+        #: The error of each task's last attempt.
         self._failures: dict[str, Exception] = {}
-        #: From the last listing; None = there has been none.
+        #: Summary of the last listing; None before the first.
         self._summary: Summary | None = None
         self._review_at = self._prove_at = self._prune_at = 0.0
         self._bases_seen = 0

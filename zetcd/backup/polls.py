@@ -15,7 +15,7 @@ from typing import Final, NamedTuple
 from zetcd.backup.member_state import Seen
 from zetcd.scalars import Index
 
-#: Between two polls of the log: as exactly a time can be restored.
+#: Interval between polls of the log. It is also the precision of a point-in-time restore.
 POLL_SECONDS: Final = 1.0
 #: The archiver's own poll may be this late before the thread makes one.
 _LATE_SECONDS: Final = 0.2

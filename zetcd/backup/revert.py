@@ -37,10 +37,10 @@ class Reverted(NamedTuple):
     """Numbers of keys."""
 
     written: int = 0
-    #: They have another value now, and stay.
+    #: Keys that have a different value now, and are left alone.
     changed: int = 0
     equal: int = 0
-    #: They had or have a lease.
+    #: Keys that are skipped because they had or have a lease.
     skipped: int = 0
 
     def plus(self, other: Reverted) -> Reverted:

@@ -33,14 +33,14 @@ from zetcd.supervision.identity import log_identity
 _RESERVE_SECONDS: Final = 3.0
 #: Longest pause after failures, which doubles from one to the next.
 _PAUSE_SECONDS_MAX: Final = 60.0
-#: At the end, entries that were written a moment ago have this time to be committed.
+#: How long the archiver waits at shutdown for recently written entries to be committed.
 _LAST_SECONDS: Final = 5.0
 _LAST_PAUSE_SECONDS: Final = 0.1
-#: With ``--once``, the member has this time to begin a checkpoint.
+#: How long ``--once`` waits for the member to begin a checkpoint.
 _CHECKPOINT_SECONDS: Final = 20.0
 #: A member that is catching up, or entries that no member confirms, are reported after this time.
 _QUIET_SECONDS: Final = 10.0
-#: It needs a hundredth of what a member needs for a put, so it makes progress all the same.
+#: The archiver's nice value. It needs a hundredth of a member's work for a put, so it still makes progress.
 _NICE: Final = 5
 
 
@@ -60,7 +60,7 @@ class RunOptions(NamedTuple):
     base_every: float = 0.0
     prove_every: float = 0.0
     retention: Retention | None = None
-    #: For the temporary store of a proof; None = the system's temporary directory.
+    #: Directory for the temporary store of a proof; None = the system's temporary directory.
     scratch: Path | None = None
     #: Names the archive, as `opening.destination_of` does.
     destination: str = ""

@@ -26,7 +26,7 @@ if TYPE_CHECKING:
     from rich.console import RenderableType
     from rich.table import Table
 
-#: From here on a table has room for what the actors report.
+#: Terminal width from which the table has room for what the actors report.
 _WIDE_COLUMNS: Final = 120
 _MIB: Final = 1024 * 1024
 #: Where docs/operations.md puts it.

@@ -129,7 +129,7 @@ _GLOBALS: Final[tuple[tuple[str, object, str], ...]] = (
     ("discovery-srv-name", str, "not implemented"),
 )
 _SHORT: Final = {"write-out": "-w", "discovery-srv": "-d"}
-#: For work that grows with the store, unless --command-timeout is given.
+#: Timeout for work that grows with the store, unless --command-timeout is given.
 _LONG_SECONDS: Final = 600.0
 _NOT_IMPLEMENTED: Final = ("discovery_srv", "discovery_srv_name")
 _TLS: Final = ("cert", "key", "cacert", "insecure_skip_tls_verify")

@@ -22,7 +22,7 @@ from zetcd.ctl.exits import CtlError, Exit, bad_arguments
 
 _HOST: Final = "127.0.0.1"
 _READ_BYTES: Final = 65_536
-#: For the head of a request. Browsers open connections before they need them.
+#: Timeout for the headers of a request. Browsers open connections before they need them.
 _HEAD_SECONDS: Final = 30.0
 #: Browsers open six; further ones are closed at once.
 _CONNECTIONS_MAX: Final = 128

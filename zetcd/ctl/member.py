@@ -17,7 +17,7 @@ from zetcd.ctl.replace import replace_member
 from zetcd.errors import NotSupportedForLearner, ZetcdError
 from zetcd.messages.cluster import Member
 
-#: From this length on, a hexadecimal number is taken for an id without asking for the members.
+#: A hexadecimal number with at least this many digits is taken as an id, without fetching the member list.
 _ID_DIGITS_MIN: Final = 13
 
 

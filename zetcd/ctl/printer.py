@@ -103,13 +103,13 @@ class MemberAdded(NamedTuple):
     """A new member, and what it is to be started with."""
 
     name: str
-    #: As given.
+    #: The peer URLs as the user gave them.
     peer_urls: str
     cluster_id: int
     response: MemberAddResponse
     #: A person reads it, and will copy from it.
     is_for_people: bool = False
-    #: It takes the place of a member, and keeps the other settings of that one.
+    #: The new member replaces another, and keeps that member's remaining settings.
     is_replacement: bool = False
 
     def initial_cluster(self) -> str:
@@ -126,7 +126,7 @@ class MemberChange(NamedTuple):
     """A change of a member that has no more to tell than that it is done."""
 
     member_id: int
-    #: For example ``removed from``.
+    #: The words that describe the change, such as ``removed from``.
     done: str
     cluster_id: int
     response: MemberRemoveResponse | MemberUpdateResponse | MemberPromoteResponse

@@ -23,7 +23,7 @@ _Value: TypeAlias = "int | bytes | list[_Value]"
 _DEFAULT_ENDPOINT: Final = "127.0.0.1:2382"
 #: Addresses only: a name server may take any time to answer.
 _ENDPOINT: Final = r"(?:tcp://)?(localhost|\d+\.\d+\.\d+\.\d+):(\d{1,5})"
-#: For each step; a member that needs longer is left to the usual client, which can fail over.
+#: Timeout for each step. A slower member is left to the full client, which can fail over.
 PATIENCE_SECONDS: Final = 0.5
 _FRAME_BYTES_MAX: Final = 4 << 20
 #: ZMTP 3.0 (RFC 23): the greeting without security, and the flags of a frame.

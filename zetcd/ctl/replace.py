@@ -107,7 +107,7 @@ class _Replacement:
         self._client: Client | None = None
         #: The cluster may have been changed, by this run or by an earlier one.
         self._has_begun = False
-        #: From here on, a member of this name is the new one, and is never removed.
+        #: Once this is set, a member with this name is the new one, and is never removed.
         self._is_old_gone = False
         self._has_added = False
         self._has_shown_settings = False

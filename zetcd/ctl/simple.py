@@ -60,7 +60,7 @@ from zetcd.messages.limits import LimitListResponse
 from zetcd.messages.request_text import printable
 from zetcd.messages.watch import WatchResponse
 
-#: As everywhere in etcd's world: clients beside the peers' port, native clients behind it.
+#: Conventional offsets from the peer port: etcd's client port is just below it, and the native port above it.
 _CLIENT_PORT: Final = -1
 _NATIVE_PORT: Final = 2
 _EVERY_ADDRESS: Final = "0.0.0.0"  # noqa: S104 - for a machine that is known by its name only

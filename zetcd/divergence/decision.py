@@ -17,9 +17,9 @@ REPAIRS_MAX: Final = 2
 class Decision(NamedTuple):
     """What follows from one round."""
 
-    #: As in `DigestResult`.
+    #: See `DigestResult.differing`.
     differing: tuple[tuple[NodeID, Index], ...] = ()
-    #: Whom the alarm CORRUPT names.
+    #: The members to name in CORRUPT alarms.
     alarms: tuple[NodeID, ...] = ()
 
 

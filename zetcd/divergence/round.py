@@ -22,7 +22,7 @@ BEHIND_SECONDS_MAX: Final = 60.0
 DIGEST_BEHIND_SECONDS_MAX: Final = 15.0
 #: Nobody is waited for longer than this, however busy.
 ROUND_SECONDS_MAX: Final = 1800.0
-#: In an alarm: it is not known which member is wrong.
+#: The member id in an alarm when it is not known which member is wrong.
 UNKNOWN_MEMBER: Final[NodeID] = 0
 
 
@@ -37,11 +37,11 @@ class MemberHash(NamedTuple):
     hash: int
     #: Which changes the hash leaves out.
     compact_revision: Revision
-    #: Over users and roles.
+    #: Hash of the users and roles.
     users_hash: int = 0
     #: Auth revision of that; 0 = the member's version knows no users.
     users_revision: int = 0
-    #: As in `HashAnswer`.
+    #: See `HashAnswer.is_copy`.
     is_copy: bool = False
 
 
@@ -146,7 +146,7 @@ class _Asked:
     ask_at: float
     #: When it last said anything, at first when the round began.
     heard_at: float
-    #: Since when it says that it is behind; infinity = it does not.
+    #: When the member began to report that it is behind; infinity if it does not.
     behind_since: float = float("inf")
     answer: MemberHash | None = None
     failure: str = ""

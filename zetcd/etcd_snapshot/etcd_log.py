@@ -41,7 +41,7 @@ class Unapplied(NamedTuple):
     changes: int
     #: The log continues a snapshot that the store has not taken in.
     is_behind_snapshot: bool
-    #: Of the log; 0 = it has neither entries nor snapshots.
+    #: Last index of the log; 0 if the log has neither entries nor snapshots.
     last_index: int
 
 

@@ -126,7 +126,7 @@ class Destinations:
         )
         self.info = LeaderInfo(0, 0, Role.FOLLOWER)
         self.members = MemberTable(())
-        #: Since they were last taken from here, in order.
+        #: Outgoing messages that have not been collected yet, in order.
         self.to_raft: list[ToRaft] = []
         self.to_apply: list[ToApply] = []
 

@@ -86,7 +86,7 @@ class MemberChanges:
         self._packed_origin = encode(self._origin)
         self._changes: list[_Change] = []
         self._last_request_id = 0
-        #: Without a leader nothing is asked, so a request that times out is known to have done nothing.
+        #: Nothing is sent while there is no leader, so a request that times out then is known to have had no effect.
         self.has_leader = False
 
     def add(self, pending: Pending) -> None:

@@ -106,16 +106,16 @@ class Pending:
         #: When the client gives up, which may be later; None = it has not said.
         self.client_deadline: float | None = None
         self.body_bytes = body_bytes
-        #: Of the client.
+        #: The client's credentials.
         self.credentials = NOTHING
-        #: On whose behalf it is made; None: not found out, as while authentication is off.
+        #: The user who makes the request; None if not determined, such as while authentication is off.
         self.caller: Caller | None = None
         #: Beginning of its write id in the log (`zetcd.gateway.fencing`); empty = it cannot be fenced.
         self.write_id_start = b""
         self.is_open = True
-        #: It is answered only from state that has everything that was committed when it came.
+        #: The request is answered only from state that includes everything committed before it arrived.
         self.is_confirmed = False
-        #: It may be in the log, whatever becomes of its answer.
+        #: The request may be in the log, whatever happens to its response.
         self.is_proposed = False
         #: Bytes of its answer that have been sent or collected in parts, or that stay encoded (`long_lists`).
         self.parts_bytes = 0

@@ -33,7 +33,7 @@ class RunningRead:
         self.has_sent = False
         self.starts_count = 0
         self.held_bytes = 0
-        #: It has held more than a small answer does, so it will again.
+        #: The read has held more memory than a small response needs, so it is expected to do so again.
         self.is_large = False
         #: When it is tried again; 0 = it does not wait.
         self.retry_at = 0.0

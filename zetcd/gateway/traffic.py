@@ -31,7 +31,7 @@ _KEPT_SECONDS: Final = 65.0
 #: Samples of a period that stand for themselves; then the mean distance in calls, each for as many samples.
 _STEP_SAMPLES: Final = 48
 _DISTANCES: Final = (0, 8, 64, 256, 512)
-#: After those, the distance doubles each time that there are this many more samples.
+#: Once `_DISTANCES` is exhausted, the distance doubles after each run of this many samples.
 _DOUBLING_SAMPLES: Final = 128
 _KEY_OF: Final = {kind: CALLS[kind].key_of for kind in kinds_with(Counted.KEYS)}
 

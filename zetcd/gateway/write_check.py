@@ -24,7 +24,7 @@ from zetcd.health.serving import Need, Obstacle
 from zetcd.messages.kv import DeleteRangeRequest, PutRequest, PutTTLRequest, TxnRequest
 from zetcd.messages.lease import LeaseGrantRequest, LeaseRevokeRequest
 
-#: Without a result for this time, a probe is proposed.
+#: A probe is proposed after this time without a result.
 IDLE_SECONDS: Final = 300.0
 #: A cause counts once it has lasted this long. Also the shortest time between two probes, and the shortest
 #: deadline whose end says something about the member.
@@ -37,7 +37,7 @@ _FAILURES_MIN: Final = 3
 _GAP_SECONDS_MAX: Final = 30.0
 #: A probe overrules failed writes only this long after the last one: they may fail where it does not.
 _FAILURE_SECONDS: Final = 5.0
-#: Between two checks that a required audit log can be opened.
+#: Interval between checks that a required audit log can be opened.
 _AUDIT_SECONDS: Final = 5.0
 #: Replicators abandon the hold of a dead cutover after 3 s. One of this age is stuck.
 _HELD_SECONDS: Final = 8.0
@@ -71,13 +71,13 @@ class WriteCheck:
         self._since = _NEVER
         self._term = 0
         self._answered_at = self._probed_at = 0.0
-        #: Since when a proposal waits, and none was answered.
+        #: Start of the period in which proposals have waited and none was answered.
         self._waits_since = _NEVER
         #: Writes that have failed since the last one succeeded: how many, from when to when, and the last error.
         self._failures = 0
         self._first_failed_at = self._last_failed_at = 0.0
         self._error = ""
-        #: Since when some cause has been found at every check.
+        #: Start of the period in which every check has found some cause.
         self._found_since = _NEVER
         #: The cutover that has held the clients at every check, and since when.
         self._held_attempt, self._held_since = 0, _NEVER

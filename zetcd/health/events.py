@@ -24,7 +24,7 @@ class Events:
         self._members: tuple[Member, ...] = ()
         self._term = 0
         self._alarms: list[str] = []
-        #: Since when each silent member is silent; None = that was reported.
+        #: When each silent member fell silent; None once the silence has been reported.
         self._silent: dict[int, int | None] = {}
         self._restarts: dict[int, tuple[tuple[str, int], ...]] = {}
 

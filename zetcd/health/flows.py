@@ -13,10 +13,10 @@ K = TypeVar("K")
 #: User, address and prefix of a `Flow`.
 Source = tuple[str | None, str | None, bytes]
 
-#: Of a key, only this many bytes and levels make its prefix.
+#: A key's prefix is limited to this many bytes and levels.
 PREFIX_BYTES_MAX: Final = 128
 _LEVELS_MAX: Final = 6
-#: These weigh as much as one call. Received bytes are mostly written, on every member.
+#: Numbers of bytes that weigh as much as one call. Most received bytes are written, on every member.
 _RECEIVED_BYTES_PER_CALL: Final = 1024
 _SENT_BYTES_PER_CALL: Final = 16 * 1024
 

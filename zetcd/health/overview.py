@@ -13,7 +13,7 @@ from zetcd.health.verdict import Verdict
 class Process(msgspec.Struct, frozen=True, omit_defaults=True):
     """One process of a member."""
 
-    #: As ``zetcd status`` names it, such as ``raft-0``.
+    #: The name in ``zetcd status``, such as ``raft-0``.
     name: str
     state: str
     restarts: int = 0
@@ -51,7 +51,7 @@ class MemberDetails(msgspec.Struct, frozen=True, kw_only=True):
     connections: int
     #: Mean of the last minute; None = there was no fdatasync.
     fsync_ms: float | None
-    #: Those with a problem first.
+    #: The member's processes; those with a problem come first.
     processes: tuple[Process, ...]
     archive: Archive | None = None
 
@@ -94,13 +94,13 @@ class Overview(msgspec.Struct, frozen=True, kw_only=True):
     compact_revision: int = 0
     #: None = not counted yet.
     keys: int | None = None
-    #: Of the members that have sent them. The others begin within a second or two of the first call.
+    #: Details of the members that have sent them. The others start within a second or two of the first call.
     details: tuple[MemberDetails, ...] = ()
     #: The last hour, the oldest first.
     points: tuple[TimelinePoint, ...] = ()
     #: The newest first.
     events: tuple[Event, ...] = ()
-    #: At the time that the request names as ``since``; None = it names none, or no time is known yet.
+    #: The store at the request's ``since`` time; None if the request has no such time, or no time is known yet.
     moment: StoreMoment | None = None
 
 

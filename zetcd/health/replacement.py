@@ -32,7 +32,7 @@ class Order(NamedTuple):
 
     #: Name or hexadecimal id of the old member.
     target: str
-    #: Of the new member; empty = those of the old one.
+    #: Peer URLs of the new member; empty to reuse those of the old one.
     peer_urls: tuple[str, ...] = ()
     even_if_running: bool = False
     #: Begins each command that is advised: without its flags, that could reach another cluster.

@@ -18,7 +18,7 @@ STALLED_SECONDS: Final = 5
 class Roster(NamedTuple):
     """The members of a cluster, as one of them knows them."""
 
-    #: By name.
+    #: The members, sorted by name.
     members: tuple[MemberHealth, ...]
     #: The recent reports, the own one included, by the id of `MemberHealth`.
     reports: dict[str, MemberReport]

@@ -49,22 +49,22 @@ class Obstacle(Enum):
     """Why a member may not answer."""
 
     STOPPING = 1
-    #: Its log contradicts what the cluster has committed, or another log has taken its place.
+    #: The member's log contradicts what the cluster has committed, or another log has replaced it.
     CONTRADICTED = 2
-    #: Its log is new and has never had the cluster's data, or raft has not said yet whether it is.
+    #: The log is new and has never had the cluster's data, or raft has not yet reported whether that is so.
     NOT_CAUGHT_UP = 3
-    #: Its store is closed, or replays what the member has had before.
+    #: The store is closed, or is replaying entries that the member had applied before.
     BEHIND = 4
     LEARNER = 5
-    #: Its log is new, and the leader has not admitted it.
+    #: The log is new, and the leader has not admitted it.
     NO_VOTE = 6
     NO_LEADER = 7
     #: The cluster is in a cutover, after which it may be a primary or a standby.
     HELD = 8
     STANDBY = 9
-    #: It repairs a damaged file, and other members can answer.
+    #: The member is repairing a damaged file, and other members can answer.
     REPAIRING = 10
-    #: It lags behind another member that serves (`zetcd.health.aside`).
+    #: The member lags behind another member that serves (`zetcd.health.aside`).
     ASIDE = 11
 
 
@@ -138,7 +138,7 @@ class ServingState:
         self.aside_reason = ""
         #: The applied member table lists it as a voter; raft may hear of a promotion later.
         self.is_listed_as_voter = False
-        #: Its log has had the cluster's data, and `needed_index` covers that.
+        #: The member's log has had the cluster's data, and `needed_index` covers that data.
         self.has_caught_up = False
         #: The store must have this index before it is read.
         self.needed_index: Index = 0

@@ -17,7 +17,7 @@ _MINUTE_SAMPLES: Final = 7
 #: One slow fdatasync or batch of an idle member makes no slow process.
 _OBSERVATIONS_MIN: Final = 10
 _BUSY_PERCENT: Final = 90
-#: By role: the words for a mean duration, the milliseconds from which it is slow, and what follows from that.
+#: Maps a role to the name of its mean duration, the milliseconds from which that is slow, and the consequence.
 _DURATIONS: Final = {
     "raft": ("its clock is {} late", 50, "Heartbeats are late, which can cost an election."),
     "wal": ("an fdatasync takes {}", SLOW_FSYNC_MS, "This member acknowledges writes late."),
@@ -49,12 +49,12 @@ class Sample(NamedTuple):
 
     #: Monotonic seconds.
     at: float
-    #: It serves, has a leader and keeps up. Otherwise new revisions may be old writes that it replays.
+    #: The member serves, has a leader and keeps up. Otherwise new revisions may be replays of old writes.
     is_current: bool
     revision: int
     reads: int
     store_bytes: int
-    #: By role of the process: ticks of raft, fdatasyncs of wal, batches of apply, passwords.
+    #: Totals by process role: raft's ticks, wal's fdatasyncs, apply's batches, and passwords.
     totals: dict[str, Total]
 
 

@@ -25,7 +25,8 @@ _PREFIX_SHARE_MIN: Final = 0.03
 class Row(msgspec.Struct, frozen=True, kw_only=True):
     """A user, an address or a prefix, and its `Usage`."""
 
-    #: That of its table is given, and empty if the calls had none. No name at all: the others, or the total.
+    #: Only the name that belongs to the row's table is set; it is empty if the calls had none. A row without any
+    #: name stands for the others, or for the total.
     user: str | None = None
     address: str | None = None
     prefix: bytes | None = None
@@ -42,7 +43,7 @@ class Missing(msgspec.Struct, frozen=True):
     """A member whose traffic is not counted, or not all of it."""
 
     member: str
-    #: For programs: ``no-answer``, ``older-release`` or ``gateway-silent``.
+    #: The machine-readable reason: ``no-answer``, ``older-release`` or ``gateway-silent``.
     code: str
     text: str
 

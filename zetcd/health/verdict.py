@@ -51,15 +51,15 @@ class MemberState(StrEnum):
     #: What runs under its id belongs to another history: another founding, restore or import.
     #: Or its log contradicts the cluster's.
     FOREIGN = "foreign"
-    #: It was added, and has never run.
+    #: The member was added, but has never run.
     UNSTARTED = "unstarted"
     #: The leader does not hear it; without a leader, the assessing member does not.
     MISSING = "missing"
-    #: Its log is new and has no vote yet.
+    #: The member's log is new and has no vote yet.
     RECOVERING = "recovering"
-    #: It lacks entries that were committed some seconds ago, or replays its log and serves no data yet.
+    #: The member lacks entries that were committed some seconds ago, or is replaying its log and serves no data yet.
     BEHIND = "behind"
-    #: Its disk or its apply does not keep up.
+    #: The member's disk or apply actor does not keep up.
     SLOW = "slow"
     OK = "ok"
 
@@ -117,18 +117,18 @@ class Step(msgspec.Struct, frozen=True):
     """One thing to do."""
 
     text: str
-    #: For a POSIX shell; empty = there is nothing to type.
+    #: A command for a POSIX shell; empty if there is nothing to type.
     command: str = ""
 
 
 class Finding(msgspec.Struct, frozen=True):
     """One thing that is wrong or worth knowing."""
 
-    #: For programs, such as ``member-missing``.
+    #: A machine-readable code, such as ``member-missing``.
     code: str
     severity: Severity
     text: str
-    #: In the order in which to try them.
+    #: The remedies, in the order in which to try them.
     steps: tuple[Step, ...] = ()
     #: Ids of the members that it is about.
     members: tuple[str, ...] = ()
@@ -141,7 +141,7 @@ class Standby(msgspec.Struct, frozen=True):
     phase: str
     #: A replicator runs, and nothing is in its way.
     is_following: bool
-    #: For this time a change of the source may have waited.
+    #: The longest time that a change at the source may have waited to be replicated.
     lag_seconds: float
 
 
@@ -164,7 +164,7 @@ class Verdict(msgspec.Struct, frozen=True, kw_only=True):
     #: Id of the leader; empty = none is known.
     leader: str = ""
     term: int = 0
-    #: By name.
+    #: The members, sorted by name.
     members: tuple[MemberHealth, ...] = ()
     #: The most severe first.
     findings: tuple[Finding, ...] = ()

@@ -55,7 +55,7 @@ class GrpcStatus(NamedTuple):
     message: str = ""
     #: Serialized ``google.rpc.Status`` for ``grpc-status-details-bin``; empty: none.
     details: bytes = b""
-    #: For people, where ``message`` must be exactly etcd's; it travels in the trailer ``zetcd-hint``.
+    #: Human-readable advice for when ``message`` must be exactly etcd's. It is sent in the trailer ``zetcd-hint``.
     hint: str = ""
 
 

@@ -72,9 +72,9 @@ class KeyPair:
 class KeyOwner(NamedTuple):
     """Whose key encrypts a connection."""
 
-    #: In Z85.
+    #: The public key in Z85.
     public: bytes
-    #: Of the user; "" = nobody's.
+    #: The user's name; "" if the key belongs to no user.
     name: str
 
 

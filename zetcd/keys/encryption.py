@@ -189,7 +189,7 @@ def _invalid_tag() -> type[Exception]:
     return InvalidTag
 
 
-#: For a process whose configuration names no file: whatever is encrypted misses its key.
+#: The keys of a process without a key file. Any encrypted data is reported as missing its key.
 NO_KEYS: Final = EncryptionKeys(())
 
 

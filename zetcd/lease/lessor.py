@@ -41,19 +41,19 @@ class Lease:
     remaining_ttl: int = 0
     #: Monotonic time at which it expires, if it runs here; see ``promotion``.
     expiry: float | None = None
-    #: It has expired and its revocation has been handed out; it is never renewed any more.
+    #: The lease has expired and its revocation has been handed out, so it can no longer be renewed.
     is_expiring: bool = False
     #: A checkpoint has been handed out that may still be on its way through the log.
     is_checkpointing: bool = False
     #: The least remaining TTL of those checkpoints; 0 = none.
     checkpointing_ttl: int = 0
-    #: It was made for a key, and ends with the last one that it has; replicated.
+    #: The lease was created for a key, and is removed with its last key. Replicated.
     ends_with_keys: bool = False
     #: The user that it was granted to; empty = nobody had to log in. Replicated.
     owner: str = ""
     #: The promotion of this member to which ``expiry`` and the three fields after it belong.
     promotion: int = 0
-    #: It is older than a forced promotion of a standby, and is never renewed: its keys may be lost. Replicated.
+    #: The lease predates a forced promotion of a standby. It is never renewed, as its keys may be lost. Replicated.
     is_inherited: bool = False
 
     @property
@@ -84,7 +84,7 @@ class LessorOptions:
     #: Shorter TTLs are raised to this. Must be the same on all members, so gateways raise TTLs to what
     #: the configuration demands (`ttl_seconds_min`) before they propose.
     ttl_seconds_min: int = 2
-    #: Between checkpoints of the remaining TTL of a lease (etcd: five minutes).
+    #: Interval between checkpoints of a lease's remaining TTL (etcd: five minutes).
     checkpoint_interval_seconds: float = 300.0
     #: A revocation that was handed out and has not happened is handed out again after this.
     expire_retry_seconds: float = 3.0
@@ -117,7 +117,7 @@ class _Seconds:
     def __init__(self, per_second: int) -> None:
         self._per_second = per_second
         self._taken: dict[int, int] = {}
-        #: By wanted second: all from there up to this one are full.
+        #: Maps a wanted second to the first one that may have room; the seconds between them are full.
         self._first_open: dict[int, int] = {}
 
     def take(self, wanted: int) -> int:

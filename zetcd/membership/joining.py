@@ -38,9 +38,9 @@ class Found(NamedTuple):
 class Joining(NamedTuple):
     """What a node knows of the cluster that it joins."""
 
-    #: Of this node.
+    #: This node's name.
     name: str
-    #: Of this node.
+    #: This node's peer URLs.
     peer_urls: tuple[str, ...]
     #: Where others are asked.
     asked_urls: tuple[str, ...]

@@ -40,7 +40,7 @@ class Publication:
         self._encryption_keys = encryption_keys
         self._is_member = False
         self._has_others = False
-        #: It has published itself since it was started.
+        #: The member has published its attributes since it started.
         self._is_announced = False
         self._has_leader = False
         self.is_done = False

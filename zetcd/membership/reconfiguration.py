@@ -55,7 +55,7 @@ class LeaderView:
     leader: NodeID
     #: Other members that it has heard lately.
     connected: frozenset[NodeID]
-    #: Up to where the log of each other member matches.
+    #: The match index of each other member.
     matches: Mapping[NodeID, Index]
     last_index: Index
 

@@ -64,7 +64,7 @@ class Caller(Message, frozen=True):
 
     #: Empty = nobody has logged in.
     user: str = ""
-    #: Of the credentials: when the token was issued, or when a certificate was verified.
+    #: The auth revision at which the token was issued or the certificate was verified.
     auth_revision: int = 0
 
 
@@ -318,7 +318,7 @@ AuthQuestion = (
     | RoleListRequest
 )
 
-#: In the order of `AuthChange`, then `AuthQuestion`.
+#: The response types, in the order of `AuthChange` and then `AuthQuestion`.
 AuthResponse = (
     AuthEnableResponse
     | AuthDisableResponse

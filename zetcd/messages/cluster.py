@@ -163,11 +163,11 @@ class MoveLeaderResponse(Message, frozen=True, tag=97):
 class AlarmType(IntEnum):
     """What is wrong with a member."""
 
-    #: In a request: any.
+    #: Matches any alarm when used in a request.
     NONE = 0
-    #: Its store is full.
+    #: The member's store is full.
     NOSPACE = 1
-    #: Its store holds something else than the others'.
+    #: The member's store differs from those of the others.
     CORRUPT = 2
 
 
@@ -265,16 +265,16 @@ class ClusterVersionRequest(Message, frozen=True, tag=45):
 
     log_version: int
     is_downgrade: bool = False
-    #: It does nothing unless `ClusterVersion.index` is this; None = no condition.
+    #: The request takes effect only if `ClusterVersion.index` has this value; None = unconditionally.
     after: Index | None = None
 
 
 class ClusterVersion(Message, frozen=True, tag=198):
     """Whose formats the members write. Also raft → wal, on `Hello` and after every change."""
 
-    #: As `zetcd.version.LOG_VERSION`; 0 = the cluster has no version yet, and writes what 0.3.0 reads.
+    #: A value of `zetcd.version.LOG_VERSION`; 0 = the cluster has no version yet, and writes what 0.3.0 reads.
     log_version: int = 0
-    #: It was lowered to that of the previous release.
+    #: The version was lowered to that of the previous release.
     is_downgrade: bool = False
     #: The entry that set it. In a downgrade, the last entry that the previous release cannot execute.
     index: Index = 0
@@ -288,7 +288,7 @@ class PublishRequest(Message, frozen=True, tag=34):
     term: Term = 0
     #: What the member can execute, `zetcd.version.LOG_VERSION`; 0 = version 0.1.0, which knows no users.
     log_version: int = 0
-    #: It does not know this of everybody: each of the others is to publish itself again.
+    #: The member does not know every member's version, and asks the others to publish themselves again.
     is_asking: bool = False
     #: Ids of the keys that it has for what is encrypted on disks, ascending.
     encryption_keys: tuple[int, ...] = ()

@@ -20,12 +20,12 @@ class DamageFound(Message, frozen=True, tag=169):
     """any actor → supervisor: a file does not hold what was written. The supervisor decides what follows."""
 
     part: Part
-    #: For the member's log. It names no key and no value.
+    #: A description for the member's log. It contains no key and no value.
     reason: str
-    #: Of a checkpoint: the name of its file.
+    #: The file name, if the damage is in a checkpoint.
     file: str = ""
-    #: Of a store that differs from the majority's: checkpoints from this index on may have the same fault.
-    #: None = they were verified when they were made.
+    #: The index from which checkpoints may share the fault of a store that differs from the majority's. None = the
+    #: checkpoints were verified when they were made.
     suspect_from: Index | None = None
 
 
@@ -47,9 +47,9 @@ class RepairCondition(Message, frozen=True):
 
     #: What is being repaired; empty = nothing.
     part: str = ""
-    #: It has no checkpoint to begin with.
+    #: The member has no checkpoint to rebuild from.
     wants_snapshot: bool = False
     #: What was repaired in the last day, oldest first.
     repaired: tuple[str, ...] = ()
-    #: It gives up at the next damage.
+    #: The member will give up if it finds damage again.
     is_at_limit: bool = False

@@ -33,5 +33,5 @@ class DigestResult(Message, frozen=True, tag=168):
     differing: tuple[tuple[NodeID, Index], ...] = ()
     #: The digest covers all that the store holds (`zetcd.apply.running_digest`).
     is_complete: bool = False
-    #: It does, and all members agree.
+    #: The digest is complete, and all members agree.
     is_passed: bool = False

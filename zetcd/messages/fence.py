@@ -17,7 +17,7 @@ WRITE_ID_BYTES: Final = WRITE_ID.size
 class FenceRequest(ConfidentialMessage, frozen=True, tag=18):
     """Keeps the writes of a session, up to a request id, from being executed from now on."""
 
-    #: From the WELCOME of the session that sent the writes.
+    #: The secret from the WELCOME of the session that sent the writes.
     fence_secret: bytes
     last_id: RequestID
     #: Not 0: asks which writes from this id to ``last_id`` were executed.

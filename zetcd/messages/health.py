@@ -11,20 +11,20 @@ from zetcd.scalars import Index, NodeID, Term
 class WriteFailure(Message, frozen=True):
     """Why clients of one gateway cannot write."""
 
-    #: For example ``etcd-gateway-0``.
+    #: The gateway's name, such as ``etcd-gateway-0``.
     gateway: str
     #: A `zetcd.health.evidence.Cause`; text, so that later versions can add some.
     cause: str
-    #: For people. The verdict is public, so it names no key, user or path.
+    #: A human-readable explanation. The verdict is public, so this names no key, user or path.
     detail: str = ""
 
 
 class ArchiveCondition(Message, frozen=True):
     """How the continuous backup of one member is; all 0 = it is current."""
 
-    #: For this time a change has waited for the archive, if that is too long.
+    #: How long a change has waited to be archived, if that is too long.
     behind_seconds: int = 0
-    #: For this time the archiver has not polled the member, if that is too long.
+    #: How long the archiver has not polled the member, if that is too long.
     silent_seconds: int = 0
     #: The last proof that the archive records has failed.
     has_failed_proof: bool = False
@@ -48,11 +48,11 @@ class ArchiveRecord(Message, frozen=True):
 class ReplicatorReport(Message, frozen=True):
     """What the replicator beside a member has seen."""
 
-    #: For this time a change of the source may have waited for this member.
+    #: The longest time that a change at the source may have waited to reach this member.
     lag_ms: int = 0
     #: A `zetcd.health.standby.Obstacle`; empty = it follows, or is ready to.
     obstacle: str = ""
-    #: For people. The verdict is public, so it names no key, user or path.
+    #: A human-readable explanation. The verdict is public, so this names no key, user or path.
     detail: str = ""
 
 
@@ -67,7 +67,7 @@ class StandbyCondition(Message, frozen=True):
 class Service(Message, frozen=True):
     """What runs a member; without a unit and a directory, that is not known."""
 
-    #: Its unit of systemd.
+    #: The member's systemd unit.
     unit: str = "zetcd"
     #: The directory of `zetcd local`, and whether the logs are there.
     directory: str = ""
@@ -108,11 +108,11 @@ class NodeCondition(Message, frozen=True, tag=253):
     restarts: tuple[tuple[str, int], ...] = ()
     #: Members whose missing key keeps the log unencrypted.
     members_without_key: int = 0
-    #: It refuses writes while there are such members.
+    #: This member refuses writes while any member lacks the key.
     requires_encryption: bool = False
-    #: For this time its apply has been executing one entry.
+    #: How long apply has been executing a single entry.
     long_entry_seconds: int = 0
-    #: It was asked for an overview in the last seconds.
+    #: The member was asked for an overview in the last few seconds.
     wants_details: bool = False
     #: A `zetcd.health.overview.MemberDetails` as JSON, while another member wants it.
     details: bytes = b""
@@ -121,7 +121,7 @@ class NodeCondition(Message, frozen=True, tag=253):
     archive: ArchiveCondition | None = None
     service: Service = Service()
     space: StoreSpace = StoreSpace()
-    #: It was asked for ``top`` in the last seconds.
+    #: The member was asked for ``top`` in the last few seconds.
     wants_traffic: bool = False
     #: An encoded `zetcd.messages.top.MemberTraffic`, while another member wants it.
     traffic: bytes = b""
@@ -142,7 +142,7 @@ class DowngradeProgress(Message, frozen=True, tag=199):
 
     #: `ClusterVersion.index` of that downgrade.
     index: Index
-    #: For people; empty = the member is ready.
+    #: A human-readable description of what is outstanding; empty if the member is ready.
     waits_for: str
 
 
@@ -153,13 +153,13 @@ class Follower(Message, frozen=True):
     is_learner: bool = False
     #: The leader has heard it within an election timeout.
     is_heard: bool = True
-    #: Its log is new and has no vote yet.
+    #: The follower's log is new and has no vote yet.
     is_recovering: bool = False
-    #: Its disk and its apply keep up.
+    #: The follower's disk and apply actor keep up.
     is_fit: bool = True
     #: Committed entries that it has not acknowledged.
     lag: int = 0
-    #: It lacks entries that were committed some seconds ago.
+    #: The follower lacks entries that were committed some seconds ago.
     is_behind: bool = False
 
 
@@ -174,16 +174,16 @@ class MemberReport(Message, frozen=True):
     #: 0 = it knows none.
     leader: NodeID = 0
     applied: Index = 0
-    #: Its log is new and has no vote yet.
+    #: The member's log is new and has no vote yet.
     is_recovering: bool = False
-    #: Its disk and its apply keep up.
+    #: The member's disk and apply actor keep up.
     is_fit: bool = True
     condition: NodeCondition = NodeCondition()
     #: Leaders that it has seen elected in the last 15 minutes.
     elections: int = 0
-    #: For a leader: every other member.
+    #: Every other member; only a leader reports them.
     followers: tuple[Follower, ...] = ()
-    #: For a leader: for this time entries have waited and none was committed.
+    #: How long entries have waited without any being committed; only a leader reports it.
     stalled_seconds: int = 0
     #: Id of its history; 0 = that has none yet.
     history: int = 0
@@ -194,7 +194,7 @@ class MemberReport(Message, frozen=True):
     contradiction: str = ""
     #: None = it knows of no downgrade.
     downgrade: DowngradeProgress | None = None
-    #: Its store is too far behind the cluster to serve clients (`zetcd.health.aside`).
+    #: The member's store is too far behind the cluster to serve clients (`zetcd.health.aside`).
     is_lagging: bool = False
 
 
@@ -203,7 +203,7 @@ class ClusterView(Message, frozen=True, tag=254):
 
     cluster_id: int
     own: MemberReport
-    #: As far as this member has applied the log; empty while it starts.
+    #: The membership at this member's applied index; empty while the member starts.
     members: tuple[Member, ...] = ()
     #: The recent reports of other members.
     reports: tuple[MemberReport, ...] = ()

@@ -234,9 +234,9 @@ class ProposalBatch(Message, frozen=True):
     origin: Origin
     batch_id: RequestID
     requests: tuple[Proposal, ...]
-    #: On whose behalf, each user once, 256 at most; empty = nobody has logged in.
+    #: The users who made the requests, each listed once and 256 at most; empty if nobody has logged in.
     callers: tuple[Caller, ...] = ()
-    #: For each request the position of its caller, one byte each; empty = the first is the caller of all.
+    #: One byte per request: its caller's position in ``callers``. Empty if the first caller made all requests.
     caller_of: bytes = b""
     #: Proposed by the node itself, not by a client: permissions are not checked.
     is_internal: bool = False
@@ -245,7 +245,7 @@ class ProposalBatch(Message, frozen=True):
     budgets: tuple[Budget, ...] = ()
     #: Set by releases after 0.3.0 if earlier ones cannot execute the batch. Those then stop and name it.
     needs: Requirement | None = None
-    #: For each request its write id (`zetcd.apply.fences`); empty = none of them can be fenced.
+    #: The write id of each request (`zetcd.apply.fences`); empty if no request can be fenced.
     write_ids: bytes = b""
     #: Executed after the requests, and answered behind them. Only if all members have version 3 of the log.
     fences: tuple[Fence, ...] = ()
@@ -275,7 +275,7 @@ class LeaderRequest(Message, frozen=True, tag=178):
     request_id: RequestID
     #: Encoded ``tuple[LeaseKeepAliveRequest | LeaseTimeToLiveRequest, ...]``.
     body: bytes
-    #: On whose behalf; as in `ProposalBatch`.
+    #: The users who made the requests; see `ProposalBatch`.
     callers: tuple[Caller, ...] = ()
     caller_of: bytes = b""
 
@@ -289,7 +289,7 @@ class LeaderQuery(Message, frozen=True, tag=179):
     #: Answer only once this index is applied, and only as leader of ``term``.
     read_index: Index = 0
     term: Term = 0
-    #: On whose behalf; as in `ProposalBatch`.
+    #: The users who made the requests; see `ProposalBatch`.
     callers: tuple[Caller, ...] = ()
     caller_of: bytes = b""
 
@@ -314,9 +314,9 @@ class LeaderInfo(Message, frozen=True, tag=181):
     leader: NodeID
     role: Role
     is_learner: bool = False
-    #: Without a leader: the members that this one waits for, by name. Gateways are told while that lasts.
+    #: Names of the members that this one waits for while there is no leader. Gateways are updated meanwhile.
     missing: tuple[str, ...] = ()
-    #: Its log is new and has no vote yet. Gateways are told when that changes, or what follows.
+    #: The member's log is new and has no vote yet. Gateways are told when this field or a later one changes.
     is_recovering: bool = False
     #: The store must have this index before it is served; None = the log has not caught up, or raft starts.
     serves_from: Index | None = 0
@@ -368,7 +368,7 @@ class HashQuery(Message, frozen=True, tag=211):
     to: NodeID
     #: Unique among all incarnations of the sender.
     round_id: RequestID
-    #: Up to this revision.
+    #: The last revision to include in the hash.
     revision: Revision
 
 
@@ -394,7 +394,7 @@ class HashAnswer(Message, frozen=True, tag=212):
     hash: int = 0
     #: Compact revision that the hash was made with; only hashes with the same one can be compared.
     compact_revision: Revision = 0
-    #: Over all users and roles, and the auth revision that it was made at; 0 = the member knows none.
+    #: Hash of all users and roles, and the auth revision at which it was computed; 0 = the member knows none.
     users_hash: int = 0
     users_revision: int = 0
     #: ``hash`` is a digest, of a store that came as a snapshot and that no comparison has confirmed since.
@@ -405,7 +405,7 @@ class MemberVersion(Message, frozen=True):
     """The version of one member."""
 
     id: NodeID
-    #: As `zetcd.version.LOG_VERSION`.
+    #: The member's `zetcd.version.LOG_VERSION`.
     log_version: int
     #: Such as "0.3.0". If the member has not named it: the first release with that log version, or empty.
     release: str
@@ -423,7 +423,7 @@ class MemberTable(Message, frozen=True, tag=209):
     """apply → raft and gateways: the membership, on `Hello` and after every change; sorted by id."""
 
     members: tuple[Member, ...]
-    #: Those that were removed, as they were then; their ids never come back.
+    #: Removed members, as they were at their removal. Their ids are never reused.
     removed: tuple[Member, ...] = ()
     #: Members whose version would end at a change of users or roles, or at a put with a time to live: none may be
     #: proposed.
@@ -516,12 +516,12 @@ class MembersAnswer(Message, frozen=True, tag=206):
     """raft of a member → the node that asked."""
 
     cluster_id: int
-    #: Of the member that answers.
+    #: Id of the member that answers.
     sender: NodeID
     #: Log index up to which ``members`` is current; of two answers the one with the higher counts.
     applied_index: Index
     members: tuple[Member, ...]
-    #: Of the etcd API that the member serves, ``major.minor.patch``; empty: it does not say.
+    #: The etcd API version that the member serves, as ``major.minor.patch``; empty if it is not reported.
     version: str = ""
 
 
@@ -571,7 +571,7 @@ class WatchForward(Message, frozen=True, tag=191):
 class WatchResume(Message, frozen=True):
     """One watcher that an earlier incarnation of watch served."""
 
-    #: As the client sent it; the ``watch_id`` beside it, not the one inside, is the watcher's.
+    #: The request as the client sent it. The watcher's id is this struct's ``watch_id``, not the request's.
     create: WatchCreateRequest
     watch_id: WatchID
     #: The first revision not yet delivered: one more than the revision in the header of the watcher's
@@ -653,7 +653,7 @@ class PasswordHash(ConfidentialMessage, frozen=True, tag=244):
     request_id: RequestID
     #: Secret.
     password: str
-    #: As in `PasswordCheck`.
+    #: See `PasswordCheck.deadline`.
     deadline: float
 
 
@@ -689,7 +689,7 @@ class Figure(Message, frozen=True):
     """One sample of a metric; what it means is in `zetcd.metrics.definitions`."""
 
     name: str
-    #: For a histogram: the sum of what was observed.
+    #: The sample's value; for a histogram, the sum of the observations.
     value: float
     #: Values of the labels, in the order of the definition.
     labels: tuple[str, ...] = ()
@@ -705,7 +705,7 @@ class ActorReport(Message, frozen=True, tag=200):
     is_ready: bool
     #: Short "key=value" texts for status, sorted by key; numbers as decimal text.
     facts: tuple[tuple[str, str], ...] = ()
-    #: For /metrics; counted since this incarnation began.
+    #: Samples for /metrics, counted since this incarnation began.
     figures: tuple[Figure, ...] = ()
 
 
@@ -719,7 +719,7 @@ class NodeFigures(Message, frozen=True, tag=241):
     """supervisor → etcd gateway: the newest samples of every actor, and those of their processes."""
 
     request_id: RequestID
-    #: Of several actors; the same name and labels may come more than once.
+    #: Samples from several actors, so the same name and labels may occur more than once.
     figures: tuple[Figure, ...]
     #: The member's `zetcd.health.Verdict`, as JSON.
     verdict: bytes = b""

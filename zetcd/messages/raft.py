@@ -70,11 +70,11 @@ class HistoryOrigin(IntEnum):
 
     #: Version 0.1.0 or 0.2.0 began it, and did not record how.
     UPGRADED = 0
-    #: With an empty store.
+    #: The cluster was bootstrapped with an empty store.
     FOUNDED = 1
     RESTORED = 2
     IMPORTED = 3
-    #: By ``force-new-cluster``.
+    #: The history was started by ``force-new-cluster``.
     FORCED = 4
 
 
@@ -88,11 +88,11 @@ class History(Message, frozen=True):
     began_ms: int = 0
     #: Id of the history that it was made from; 0 = none, or not known.
     parent: int = 0
-    #: For a forced history: the last index that it shares with its parent.
+    #: The last index that a forced history shares with its parent.
     fork_index: Index = 0
-    #: For a restored or imported history: SHA-256 of the content with which it began.
+    #: SHA-256 of the initial content of a restored or imported history.
     digest: bytes = b""
-    #: In which the id was chosen.
+    #: The term in which the id was chosen.
     term: Term = 0
     #: Pairs of member and log id: of all members when the id was chosen, and of the founders until then.
     logs: tuple[tuple[NodeID, int], ...] = ()
@@ -226,10 +226,10 @@ class PreVoteResp(Message, frozen=True, tag=132):
     to: NodeID
     term: Term
     rejected: bool = False
-    #: In a refusal: what the sender knows to be committed, and the term of that entry.
+    #: The sender's commit index and the term of that entry; set in a refusal.
     commit: Index = 0
     commit_term: Term = 0
-    #: In a refusal: the sender is recovering, see `Life`.
+    #: The sender is recovering (see `Life`); set in a refusal.
     is_mute: bool = False
     stamp: int = 0
     counts_since: Index = 0
@@ -257,10 +257,10 @@ class VoteResp(Message, frozen=True, tag=134):
     to: NodeID
     term: Term
     rejected: bool = False
-    #: In a refusal: what the sender knows to be committed, and the term of that entry.
+    #: The sender's commit index and the term of that entry; set in a refusal.
     commit: Index = 0
     commit_term: Term = 0
-    #: In a refusal: the sender is recovering, see `Life`.
+    #: The sender is recovering (see `Life`); set in a refusal.
     is_mute: bool = False
     stamp: int = 0
     counts_since: Index = 0
@@ -449,9 +449,9 @@ class FounderQuery(Message, frozen=True, tag=147):
     term: Term
     #: `Life.id` of the log that asks.
     life: int
-    #: Its `Life.restored_revision`: all founders must begin with the same store.
+    #: The sender's `Life.restored_revision`. All founders must begin with the same store.
     restored_revision: int = 0
-    #: Its `History.digest`; empty if it was not restored, or by an old version.
+    #: The sender's `History.digest`; empty if the sender was not restored, or was restored by an old version.
     digest: bytes = b""
 
 

@@ -30,7 +30,7 @@ class StandbyRecord(Message, frozen=True):
     #: Cluster id of the other cluster: the source of a standby, or the standby that holds a primary.
     #: A snapshot does not name its cluster, so a new standby has 0 until its first replay.
     peer: int = 0
-    #: Of the last cutover. It only grows.
+    #: Number of the last cutover attempt. It never decreases.
     attempt: int = 0
     phase: Phase = Phase.OPEN
     #: Members whose gateways all know of the hold, ascending.
@@ -178,7 +178,7 @@ class StandbyStatus(Message, frozen=True, tag=305):
     #: All leases, if they were asked for.
     leases: tuple[ReplayedLease, ...] = ()
     is_auth_enabled: bool = False
-    #: Of an encoded `ReplayRequest`.
+    #: Size limit of an encoded `ReplayRequest`.
     replay_bytes_max: int = 0
 
 
@@ -203,7 +203,7 @@ class RoleChanged(Message, frozen=True, tag=308):
     """apply → gateways: the record, on `Hello` before the member table and after every change. Never the default."""
 
     record: StandbyRecord
-    #: Of the store. An apply that rebuilds its store tells of earlier records again.
+    #: The store's applied index. While apply rebuilds its store, it reports earlier records again.
     index: Index
 
 

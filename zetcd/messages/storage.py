@@ -29,7 +29,7 @@ class StorageAppend(Message, frozen=True, tag=150):
     hard_state: HardState | None = None
     #: None = no snapshot to install.
     snapshot: SnapshotMetadata | None = None
-    #: For peers, or for raft itself (``to`` = own id).
+    #: Messages for peers, or for raft itself (``to`` = this node's id).
     responses: tuple[PeerMessage, ...] = ()
     #: None = unchanged.
     life: Life | None = None
@@ -68,7 +68,7 @@ class LogRead(Message, frozen=True, tag=154):
     target: NodeID
     low: Index
     high: Index
-    #: At least one entry is returned whatever its size.
+    #: Size limit of the response. At least one entry is returned, whatever its size.
     bytes_max: int
 
 
@@ -127,5 +127,5 @@ class ApplyState(Message, frozen=True, tag=157):
     applied_index: Index
     applied_term: Term
     conf_state: ConfState
-    #: It has found no whole checkpoint at this index or a later one; 0 = it has missed none.
+    #: apply found no intact checkpoint at or after this index; 0 if no checkpoint is missing.
     missing_index: Index = 0

@@ -22,15 +22,15 @@ class Usage(Message, frozen=True):
     """What some clients have used in the last minute, and the watchers that they have now."""
 
     calls: float = 0.0
-    #: Of requests; of responses and events.
+    #: Bytes received in requests, and bytes sent in responses and events.
     received_bytes: float = 0.0
     sent_bytes: float = 0.0
     watchers: float = 0.0
     #: Bytes of events that wait in the gateway for their client.
     backlog_bytes: float = 0.0
-    #: Of the watch stream that is furthest behind because its client does not read.
+    #: Lag of the watch stream that is furthest behind because its client does not read.
     revisions_behind: int = 0
-    #: It rests on a sample.
+    #: The numbers are estimated from a sample.
     is_estimated: bool = False
 
 
@@ -49,7 +49,7 @@ class WriteSpan(Message, frozen=True):
 
     #: How long ago it ended.
     age_seconds: float
-    #: For about this long, clients were writing.
+    #: The approximate time during which clients were writing.
     seconds: float
     flows: tuple[Flow, ...]
 
@@ -85,7 +85,7 @@ class MemberTraffic(Message, frozen=True):
     gateways: tuple[GatewayTraffic, ...] = ()
     #: The gateways that did not answer.
     silent_gateways: tuple[str, ...] = ()
-    #: It runs a release that counts nothing. Without this and without gateways, it did not answer.
+    #: The member's release counts no traffic. If this is false and there are no gateways, the member did not answer.
     is_older: bool = False
 
 

@@ -209,5 +209,5 @@ _TABLE: Final = (
 )
 # fmt: on
 
-#: By name, in the order in which they are served.
+#: The definitions by name, in the order in which they are served.
 DEFINITIONS: Final = {each.name: each for each in sorted(_TABLE, key=lambda each: each.name)}

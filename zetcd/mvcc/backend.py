@@ -44,7 +44,7 @@ class Table(IntEnum):
 
 #: Tables whose keys have sorted sets of values.
 MULTI_VALUE_TABLES: Final = frozenset({Table.INDEX, Table.LEASE_KEYS})
-#: Of these, the ones whose values all have the same size.
+#: The multi-value tables whose values all have the same size.
 FIXED_VALUE_TABLES: Final = frozenset({Table.INDEX})
 #: Longest key of a table, and longest value of a multi-value table, in bytes (LMDB's limit).
 KEY_BYTES_MAX: Final = 511

@@ -27,14 +27,14 @@ from zetcd.mvcc.view import Found
 
 #: Long keys in one batch. Each is read from its record, which may be as large as a request.
 LONG_KEYS_MAX: Final = 16
-#: Behind the head of a group, this is greater than each of its index keys.
+#: A suffix that makes the head of a group sort after every index key in the group.
 _GROUP_END: Final = b"\xff" * (LONG_BYTES - PLAIN_BYTES_MAX + 1)
 #: Keys that are counted for one unit of work: by visiting them, and by adding up blocks.
 _COUNTED_KEYS_PER_WORK: Final = 16
 _ADDED_KEYS_PER_WORK: Final = 16 * BLOCK_KEYS
 #: Keys that one step visits to count them at an earlier revision.
 _PAST_KEYS_MAX: Final = 4 * BLOCK_KEYS
-#: After this many dead keys in one batch it pays to ask the counts.
+#: Number of deleted keys in one batch from which it pays to consult the counts.
 _DEAD_KEYS_MIN: Final = LONG_KEYS_MAX // 2
 
 

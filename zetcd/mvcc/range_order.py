@@ -95,7 +95,7 @@ class SortedKeys:
         """Start without having read anything."""
         self._reading = reading
         self._request = request
-        #: Of the latest pass.
+        #: The scan of the latest pass.
         self.scan = KeyScan(reading, request.key, request.range_end)
         limit = request.limit + 1 if request.limit > 0 else 0
         self._sorter = Sorter(self._records, reading, reading.sort_bytes_max, limit)

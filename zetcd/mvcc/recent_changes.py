@@ -29,7 +29,7 @@ class RecentChanges:
         """Remember nothing."""
         #: The newest entry by index key.
         self._entries: dict[bytes, bytes] = {}
-        #: Those index keys; None until a range needs them.
+        #: The keys of `_entries` in order; None until a range needs them.
         self._sorted: list[bytes] | None = None
         #: How many keys a lease has at least; never 0.
         self._attached: dict[LeaseID, int] = {}

@@ -101,7 +101,7 @@ class StoreWriter:
         self.deletes = 0
         #: Told of all work whose amount depends on the store.
         self.slicer = slicer or Slicer()
-        #: For the keys in responses.
+        #: The space that is left for keys in responses.
         self.room = ResponseRoom()
         #: Counts what lies below some prefixes; None = no prefix has a limit.
         self.usage: Usage | None = None

@@ -115,9 +115,9 @@ def base_of(paths: MemberPaths, log: LogContent) -> tuple[Checkpoints, Base]:
 class Place(Enum):
     """Where the last entry that a store has applied is, seen from the log."""
 
-    #: Before its first one: a checkpoint is between them.
+    #: The entry precedes the log's first entry, and a checkpoint lies between them.
     BEFORE = 1
-    #: In it, or right before it: the log has the rest.
+    #: The entry is in the log or directly before it, so the log has the rest.
     WITHIN = 2
     #: Not in it: the store is ahead. What the log has there is older, and never happened.
     BEYOND = 3

@@ -207,10 +207,10 @@ class Step(Struct, frozen=True):
     """What a rule does or waits for. Its actions run in order, up to the first that fails."""
 
     state: State
-    #: For people: the column NEXT, the log and events.
+    #: Human-readable text for the NEXT column, the log and events.
     text: str
     actions: tuple[Action, ...] = ()
-    #: Without actions: later rules may act meanwhile.
+    #: The step has no actions, and later rules may act meanwhile.
     is_notice: bool = False
     #: The name of the rule; `decide` fills it in.
     rule: str = ""

@@ -24,7 +24,7 @@ class Replica(NamedTuple):
     name: str
     claim: Claim | None
     pod: Pod | None
-    #: Its row in the member list.
+    #: The replica's row in the member list.
     listed: Member | None
     health: MemberHealth | None
     answer: MemberAnswer

@@ -56,7 +56,7 @@ RULES: Final[tuple[Rule, ...]] = (
     upkeep.expire_volumes,
     upkeep.defragment,
 )
-#: These change no member, and all of them run in each pass, before the rule that wins.
+#: Rules that change no member. All of them run in each pass, before the rule that wins.
 CHORES: Final[tuple[Rule, ...]] = (
     record.drop_annotation,
     certificates.renew,

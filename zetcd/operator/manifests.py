@@ -90,7 +90,7 @@ class Owner(NamedTuple):
 
     names: Names
     uid: str
-    #: Of the image, for specs that name only a version.
+    #: The image repository, for specs that name only a version.
     repository: str
 
     def metadata(self, name: str, labels: Json | None = None) -> Json:

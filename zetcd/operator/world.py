@@ -22,16 +22,16 @@ class Waits(Struct, frozen=True):
     settle: float = 30
     #: A member that does not come up within this time is replaced, or stops the update.
     patience: float = 600
-    #: Between the steps of a change of authority, so that clients can load the new files.
+    #: Pause between the steps of a change of certificate authority, so that clients can load the new files.
     overlap: float = 86_400
-    #: Between two passes while nothing happens.
+    #: Interval between passes while nothing happens.
     resync: float = 30
 
 
 class Record(SpecPart, frozen=True):
     """What must survive the operator. It is in the status of the resource, where users' tools do not write."""
 
-    #: Of the resource. A record that was copied from another one is ignored.
+    #: The resource's uid. A record that was copied from another resource is ignored.
     uid: str
     #: Names the set of volumes in use. Each restore from an archive or snapshot makes a new one.
     incarnation: str
@@ -39,7 +39,7 @@ class Record(SpecPart, frozen=True):
     accepted: Spec
     #: The last template that all members have run with.
     applied: Template
-    #: From now on no member is told to found a cluster.
+    #: Once this is set, no member is told to bootstrap a cluster.
     founded: bool = False
     #: Lower numbers have been used for members.
     next_number: int = 0
@@ -67,12 +67,12 @@ class Claim(Struct, frozen=True, kw_only=True):
     member: str
     incarnation: str
     created: float = 0
-    #: That of its volume; until it has one, what it asks for.
+    #: Size of the claim's volume, or the requested size until it has a volume.
     size: int = 0
     #: The larger size that it asks for; 0 = it has what it asks for.
     growing_to: int = 0
     class_name: str = ""
-    #: It is being deleted, or its volume is gone.
+    #: The claim is being deleted, or its volume is gone.
     is_lost: bool = False
     #: Kubernetes deletes it with the resource.
     is_dependent: bool = False
@@ -84,17 +84,17 @@ class Claim(Struct, frozen=True, kw_only=True):
     template: str = ""
     #: Where its member last ran.
     node: str = ""
-    #: From this time on it is never mounted again.
+    #: When the claim was retired. It is never mounted again.
     retired: float = 0
-    #: Since when another incarnation is in use.
+    #: When another incarnation came into use.
     superseded: float = 0
     #: The last attempt to grow it, and the size that was asked for.
     grown: float = 0
     grown_to: int = 0
     defragmented: float = 0
-    #: Its own uid, which a copy does not keep. Set before a pod mounts it.
+    #: The claim's own uid, which a copy does not keep. It is set before a pod mounts the claim.
     known_uid: str = ""
-    #: Of its member. The data on it has the same. Empty = the claim is from the operator of 0.3.0.
+    #: The member's peer URL, which the volume's data also has. Empty if the operator of 0.3.0 made the claim.
     peer_url: str = ""
     #: Set before its incarnation serves.
     served: str = ""
@@ -135,11 +135,11 @@ class Pod(Struct, frozen=True, kw_only=True):
     #: Digest of its template.
     template: str = ""
     version: str = ""
-    #: For a job: the id of its restore, or `ARCHIVE_CHECK`.
+    #: The id of a job's restore, or `ARCHIVE_CHECK`.
     restore: str = ""
     #: What the check has found: the archive's clusters, with the time of their last change if that is known.
     archived: dict[str, str] | None = None
-    #: Its configuration lets it found a cluster.
+    #: The pod's configuration lets it bootstrap a cluster.
     founds: bool = False
     is_voter: bool = False
     #: The user has annotated it.
@@ -148,7 +148,7 @@ class Pod(Struct, frozen=True, kw_only=True):
     certificates: float = 0
     node: str = ""
     address: str = ""
-    #: Its main container runs.
+    #: The pod's main container is running.
     is_running: bool = False
     is_ready: bool = False
     #: When ``is_ready`` last changed.
@@ -159,7 +159,7 @@ class Pod(Struct, frozen=True, kw_only=True):
     #: Why the scheduler or the kubelet cannot start it.
     obstacle: str = ""
     restarts: int = 0
-    #: Of the last run of its main container, with the last error of its log.
+    #: Exit code of the main container's last run, and the last error in its log.
     exit_code: int | None = None
     error: str = ""
 
@@ -251,14 +251,14 @@ class World(Struct, frozen=True, kw_only=True):
     key_digests: dict[str, str] = field(default_factory=dict)
     pods: tuple[Pod, ...] = ()
     claims: tuple[Claim, ...] = ()
-    #: By name. Nodes are read only while a member is down or there are too many.
+    #: Nodes by name. They are read only while a member is down or there are too many members.
     nodes: dict[str, Node] = field(default_factory=dict)
     #: The specs of services and budget, by kind and name.
     objects: dict[tuple[str, str], Json] = field(default_factory=dict)
     authority: Authority | None = None
     member_bundle: Bundle | None = None
     client_bundle: Bundle | None = None
-    #: By the member's name.
+    #: The members' answers, by member name.
     answers: dict[str, MemberAnswer] = field(default_factory=dict)
     #: A linearizable member list. None = there is no leader, or it did not answer.
     members: tuple[Member, ...] | None = None

@@ -93,7 +93,7 @@ class Histories:
         if life.founders and not state.history.logs:
             logs = _founding_logs(node_id, life)
             state = replace(state, history=replace(state.history, logs=logs))
-        #: As durable as the vote.
+        #: This member's history state, which is persisted like the vote.
         self.state = state
         self.id = state.history.id
         #: Sent in this member's messages.

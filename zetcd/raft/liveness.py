@@ -35,7 +35,7 @@ class Silence:
     def __init__(self, ask_ticks: Ticks) -> None:
         """Begin as if it had just been heard; ask after ``ask_ticks``."""
         self._ask_ticks = ask_ticks
-        #: Since it was heard.
+        #: Ticks since the neighbour was last heard from.
         self.ticks: Ticks = 0
         self.is_asked = False
 

@@ -144,7 +144,7 @@ class RaftStart:
     applied_term: Term = 0
     #: The membership at ``applied_index``.
     conf_state: ConfState = field(default_factory=ConfState)
-    #: As in `ApplyState`.
+    #: See `ApplyState.missing_index`.
     missing_index: Index = 0
     #: Which log this is, and whether it may count.
     life: Life = field(default_factory=Life)

@@ -98,23 +98,23 @@ class Progress:
         self.is_turn_due = False
         #: Heard from since the last check of the quorum.
         self.recent_active = False
-        #: It says that it could lead (`fitness`).
+        #: The peer reports that it is fit to lead (`fitness`).
         self.is_fit = True
         #: The priority that it names. The next four fields are kept only while that is not 0 (`priority`).
         self.priority = 0
-        #: It has everything that the leader had at this tick; None = no such tick is known.
+        #: The peer has everything that the leader had at this tick; None if no such tick is known.
         self.caught_up_at: Ticks | None = None
         #: The leader's last index at a later tick, and that tick.
         self.goal_index: Index = 0
         self.goal_at: Ticks = 0
-        #: It has been fit and kept up since this tick.
+        #: The tick since which the peer has been fit and has kept up.
         self.steady_since: Ticks = 0
         self.is_learner = is_learner
         #: Id of the peer's log as long as that is recovering; 0 = it counts. See `zetcd.raft.recovery`.
         self.recovering_log_id = 0
-        #: With this entry the recovering log has everything that an older one of the peer can have promised.
+        #: Index at which the peer's recovering log has everything that an older log of the peer can have promised.
         self.admission_index: Index = 0
-        #: That entry is the second one, which follows the record that supersedes the peer's older logs.
+        #: `admission_index` is the second such entry: it follows the record that supersedes the peer's older logs.
         self.is_recorded = False
         #: PROBE only: the one message is under way.
         self.is_probe_sent = False
@@ -125,7 +125,7 @@ class Progress:
         self.log_read_low: Index = 0
         #: Index of the snapshot under way; 0 = none.
         self.pending_snapshot: Index = 0
-        #: As in its last `HeartbeatResp`.
+        #: The snapshot index that the peer asked for in its last `HeartbeatResp`.
         self.wanted_snapshot: Index = 0
         #: The snapshot that was offered last.
         self.offered: SnapshotMetadata | None = None

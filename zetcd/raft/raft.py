@@ -172,7 +172,7 @@ class Raft:
 
         # --- leader ---
         self.progress: dict[NodeID, Progress] = {}
-        #: Its first entry; None unless leader.
+        #: The first entry of the leader's term; None unless this member leads.
         self.term_start: TermStart | None = None
         #: Member that leadership is being handed to; 0 = none.
         self.transferee: NodeID = 0
@@ -188,7 +188,7 @@ class Raft:
         self.is_awaited = False
 
         # --- outboxes, emptied by RawNode.ready ---
-        #: To peers, at once.
+        #: Messages to send to peers immediately.
         self.messages: list[PeerMessage] = []
         self.log_reads: list[LogRead] = []
         self.read_states: list[ReadState] = []

@@ -69,7 +69,7 @@ class RawNode:
     ) -> None:
         """Build the core from what recovery found; ``rng`` draws the election timeouts."""
         self._raft = Raft(options, start, rng, trace)
-        #: As last reported; None makes the first `Ready` report it.
+        #: The soft state as last reported; None makes the first `Ready` report it.
         self._soft_state: SoftState | None = None
 
     # --- inputs ---------------------------------------------------------------------------------

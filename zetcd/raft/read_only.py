@@ -80,7 +80,7 @@ class ReadOnly:
         #: Ticks since the start; measures only how long reads wait.
         self.now: Ticks = 0
         # --- leader ---
-        #: For the next round.
+        #: Reads that wait for the next round.
         self.waiting: list[ReadRequest] = []
         #: When the oldest of them came.
         self.waiting_since: Ticks = 0

@@ -89,15 +89,15 @@ class Ready(msgspec.Struct, frozen=True, gc=False):
 
     #: None = unchanged since the last `Ready`.
     soft_state: SoftState | None = None
-    #: To peers, at once; they depend on nothing that is not durable yet.
+    #: Messages to send to peers immediately. They depend only on what is already durable.
     messages: tuple[PeerMessage, ...] = ()
-    #: To wal; its ``responses`` leave (or, if ``to`` is this node, are stepped) once it is durable.
+    #: The write for wal. Once it is durable, its ``responses`` are sent, or stepped if ``to`` is this node.
     append: StorageAppend | None = None
     #: The state machine must become this snapshot before it applies anything after it.
     snapshot: SnapshotMetadata | None = None
-    #: To apply.
+    #: Work for the apply actor.
     apply: StorageApply | None = None
-    #: To wal; answered through `RawNode.log_read`.
+    #: Reads for wal, which are answered through `RawNode.log_read`.
     log_reads: tuple[LogRead, ...] = ()
     #: Each context given to `RawNode.read_index` comes back once, here or in ``refused_reads``.
     read_states: tuple[ReadState, ...] = ()

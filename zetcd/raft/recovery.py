@@ -70,7 +70,7 @@ class Answers:
 class NewLog(NamedTuple):
     """What a recovering log waits for."""
 
-    #: It may be admitted by the other founders; else only by a leader.
+    #: The other founders may admit this log. If false, only a leader may.
     is_founding: bool
     #: Founders that have not accepted it; empty unless founding.
     missing: tuple[NodeID, ...]

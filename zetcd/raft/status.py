@@ -18,10 +18,10 @@ class PeerStatus(msgspec.Struct, frozen=True, gc=False):
     state: ProgressState
     #: Heard from within the current check-quorum period.
     recent_active: bool
-    #: It says that it could lead.
+    #: The peer reports that it is fit to lead.
     is_fit: bool
     is_learner: bool
-    #: Its log is new, and does not count yet.
+    #: The peer's log is new, and does not count towards a quorum yet.
     is_recovering: bool
     #: Nothing is sent until the peer answers, or the wal has read old entries.
     is_paused: bool

@@ -75,7 +75,7 @@ class ClientFrame(NamedTuple):
     frame: bytes | None
     #: Whose key the client has shown; only with a HELLO, and None without encryption.
     owner: KeyOwner | None = None
-    #: Of the client, without a port; only with a HELLO.
+    #: The client's address without its port; set only for a HELLO.
     address: str = ""
 
 
@@ -149,7 +149,7 @@ class ZmqClientSocket:
         #: Decides who may connect; to be polled, too.
         self.doorkeeper = Doorkeeper(context, keys, socket) if keys is not None else None
         on_failure = None if self.doorkeeper is None else self.doorkeeper.handshake_failed
-        #: To be polled, too.
+        #: The connection monitor, which the owner must also poll.
         self.connections = Connections(context, socket, on_failure)
         self._gate = FloodGate()
         #: Where the socket is reached, with the ports the system chose.

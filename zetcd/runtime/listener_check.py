@@ -11,7 +11,7 @@ from contextlib import suppress
 from pathlib import Path
 from typing import Final
 
-#: In the ``tcp_info`` of a listener: the connections that wait to be accepted, and how many may.
+#: Two fields of a listener's ``tcp_info``: the length of the accept queue, and its limit.
 _QUEUE: Final = struct.Struct("24xII")
 
 

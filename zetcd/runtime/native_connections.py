@@ -42,7 +42,7 @@ class Connections:
         self.inbox.setsockopt(zmq.RCVHWM, 0)
         self.inbox.connect(endpoint)
         self._by_descriptor: dict[int, set[bytes]] = {}
-        #: By routing id, the mark that the messages of an encrypted connection carry.
+        #: The mark that the messages of each encrypted connection carry, by routing id.
         self.marks: dict[bytes, str] = {}
         #: Routing ids whose connection has closed, and whether all its messages have been read.
         self.closing: dict[bytes, bool] = {}

@@ -65,11 +65,11 @@ class Generation(_Confidential, frozen=True):
 class Stage(IntEnum):
     """How far a machine has adopted the newest generation."""
 
-    #: It trusts both generations, and presents the old one.
+    #: The machine trusts both generations, and presents the old one.
     BEGIN = 1
-    #: It trusts both, and presents the new one.
+    #: The machine trusts both generations, and presents the new one.
     SWITCH = 2
-    #: It has only the new one.
+    #: The machine has only the new generation.
     FINISH = 3
 
 

@@ -46,7 +46,7 @@ _NAME: Final = re.compile(r"([0-9a-f]{16})-([0-9a-f]{16})\.checkpoint", re.ASCII
 class Content(Message, frozen=True):
     """What a checkpoint of format 2 says of its blocks."""
 
-    #: Of the key that encrypts them; 0 = none does.
+    #: Id of the key that encrypts the blocks; 0 if they are not encrypted.
     key_id: int
     #: Equal on all members at one index, whatever their keys and however far their compactions were.
     digest: bytes

@@ -29,7 +29,7 @@ from zetcd.scalars import Index
 
 #: The log must have grown by the bytes of a copy, divided by this.
 COPY_SHARE: Final = 4
-#: Up to this size of the store, a second checkpoint and its log are worth their room.
+#: Store size up to which a second checkpoint and its log are worth their disk space.
 SMALL_STORE_BYTES: Final = 128 * 1024 * 1024
 
 
@@ -54,7 +54,7 @@ class LogGrowth(NamedTuple):
     marked_index: Index
     #: Bytes of the log above that index.
     bytes_since_mark: int
-    #: Of the newest checkpoint there is, marked or not; 0 = none.
+    #: Index of the newest checkpoint, marked or not; 0 if there is none.
     checkpoint_index: Index = 0
     #: Bytes that a copy of the store would have now.
     copy_bytes: int = 0

@@ -67,9 +67,9 @@ class ReceiverReady(NamedTuple):
     is_connecting: bool = False
     #: What was held is of no use: empty the file.
     is_restarting: bool = False
-    #: To append, in order.
+    #: Chunks to append, in order.
     received: tuple[Received, ...] = ()
-    #: To send.
+    #: Requests to send.
     requests: tuple[SnapshotRequest, ...] = ()
     #: All of it is here: verify it against this digest.
     complete: bytes = b""
@@ -92,7 +92,7 @@ class Receiver:
         #: Bytes of the whole file; 0 = not known yet.
         self.length_total = 0
         self._options = options
-        #: As many bytes as the sender gives at once, if that is less than the own limit.
+        #: The chunk size: this member's limit, or the sender's if that is smaller.
         self._chunk_bytes = options.chunk_bytes
         self._asked = held.length
         self._retries = 0

@@ -62,7 +62,7 @@ class SourceState:
     fences: tuple[int, ...] = ()
     #: What else keeps it from serving, for people: alarms, the hold of another standby, being a standby.
     obstacles: tuple[str, ...] = ()
-    #: Of a zetcd: its last attempt, and the names of the members that do not know of its hold yet.
+    #: A zetcd source's last attempt, and the names of its members that do not know of its hold yet.
     attempt: int = 0
     unconfirmed: tuple[str, ...] = ()
     is_standby: bool = False

@@ -39,7 +39,7 @@ class Fence:
         self._source = source
         self._own, self.peer = standby.cluster_id, standby.record.peer
         self._is_zetcd: bool | None = None
-        #: Of `settle_once`, with each call.
+        #: Timeout for each call that `settle_once` makes.
         self.patience = _SETTLE_SECONDS
 
     def is_zetcd(self, seconds: float = CALL_SECONDS) -> bool:

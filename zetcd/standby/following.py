@@ -34,7 +34,7 @@ STEP_IN_SECONDS: Final = 2.0
 #: An election at either cluster is over sooner.
 _PASSING_SECONDS: Final = 5.0
 _PASSING: Final = (Obstacle.UNREACHABLE, Obstacle.REFUSED)
-#: These last until the member changes; trying again would not help.
+#: Obstacles that last until the member changes, so retrying would not help.
 _FINAL: Final = (Obstacle.COMPACTED, Obstacle.DIVERGED, Obstacle.TOO_LARGE)
 #: The source is asked for its revision twice a second. After a longer silence, anything may have happened there.
 _SILENCE_SECONDS: Final = 2.0
@@ -65,9 +65,9 @@ class Buffered(NamedTuple):
 
     revision: Revision
     events: tuple[Event, ...]
-    #: Those that its events name.
+    #: The leases that the revision's events refer to.
     leases: tuple[ReplayedLease, ...]
-    #: Of the encoded events.
+    #: Size of the encoded events.
     size: int
     arrived_at: float
 
@@ -137,7 +137,7 @@ class Follower:
         """Start without a member or a source."""
         #: None = the member does not answer.
         self.status: StandbyStatus | None = None
-        #: As last known; a primary has nothing to follow.
+        #: The cluster was a primary when last seen. A primary has nothing to follow.
         self.is_primary = False
         self.origin: Origin | None = None
         #: Counts the buffers. A watch ends when its own was given up.

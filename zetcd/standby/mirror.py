@@ -31,7 +31,7 @@ from zetcd.scalars import LeaseID, Revision
 from zetcd.standby.following import Obstructed, Origin, are_users_newer, check_origin
 from zetcd.standby.source import CALL_SECONDS, Source, SourceError
 
-#: For a lease that the source has ended already: the deletions of its keys are on their way.
+#: TTL for a lease that no longer exists at the source. The deletions of its keys are on their way.
 GONE_TTL: Final = 1
 #: Leases of one log entry.
 _LEASES_MAX: Final = 2_000

@@ -21,7 +21,7 @@ _ONCE_SECONDS: Final = 26 * 3600.0
 _UNKNOWN_SECONDS: Final = 300.0
 #: A replicator reports twice a second, and one that restarts is back sooner.
 _REPLICATOR_SECONDS: Final = 10.0
-#: After a longer time without a check, it was the supervisor that did not run.
+#: A longer gap between two checks means that the supervisor itself was not running.
 _PAUSE_SECONDS: Final = 5.0
 
 
@@ -53,7 +53,7 @@ class ArchiverWatch:
     def __init__(self, summary: Callable[[], Summary | None]) -> None:
         """Start without having heard one; ``summary`` reads what it left beside the log."""
         self._summary = summary
-        #: Its ``--every``; None = it has not polled this supervisor.
+        #: The archiver's ``--every``; None if it has not polled this supervisor.
         self._every: float | None = None
         self._heard_at = self._checked_at = float("-inf")
 

@@ -49,7 +49,7 @@ from zetcd.wal.segment import SEGMENT_HEADER_BYTES, decode_segment_header, parse
 #: What was found; or the number and the detail of an error.
 _DECODER: Final = decoder_of(tuple[Found, int, str])
 _READ_BYTES: Final = 65_536
-#: As long as etcd, names have to be looked up before the node starts; asked again this often.
+#: How long names may take to resolve before the node starts (as in etcd), and the interval between attempts.
 _LOOKUP_SECONDS: Final = 30.0
 _LOOKUP_INTERVAL_SECONDS: Final = 1.0
 

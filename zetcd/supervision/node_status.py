@@ -26,7 +26,7 @@ class ControlRequest(msgspec.Struct, frozen=True):
     command: str
     #: The ``--every`` of the archiver that asks, which tells the member that it runs; 0 = another caller.
     archives_every: float = 0.0
-    #: From the replicator of a standby.
+    #: The report of a standby's replicator.
     replicator: ReplicatorReport | None = None
     #: Set by ``zetcd backup end``.
     ends_archiving: bool = False
@@ -41,7 +41,7 @@ class ControlError(msgspec.Struct, frozen=True):
 class ActorStatus(msgspec.Struct, frozen=True):
     """One process of a node; metrics of a process that is not there are 0."""
 
-    #: For example ``raft-0``; ``supervisor-0`` and ``spawner-0`` are listed too.
+    #: The actor's name, such as ``raft-0``; ``supervisor-0`` and ``spawner-0`` are listed too.
     actor: str
     pid: int = 0
     #: 0 for the spawner, which exchanges no messages.
@@ -51,7 +51,7 @@ class ActorStatus(msgspec.Struct, frozen=True):
     #: How many times it was started again.
     restarts: int = 0
     uptime_seconds: float = 0.0
-    #: Of one core, over the last seconds.
+    #: CPU use over the last few seconds, as a percentage of one core.
     cpu_percent: float = 0.0
     cpu_seconds: float = 0.0
     rss_bytes: int = 0
@@ -59,7 +59,7 @@ class ActorStatus(msgspec.Struct, frozen=True):
     threads: int = 0
     #: What the actor itself reports; numbers as decimal text.
     facts: dict[str, str] = {}
-    #: Its share of the node's memory: shared pages count once in the sum over all processes.
+    #: The process's share of the node's memory: shared pages count once in the sum over all processes.
     memory_bytes: int = 0
 
 
@@ -86,7 +86,7 @@ class NodeStatus(msgspec.Struct, frozen=True):
     actors: tuple[ActorStatus, ...] = ()
     #: None without continuous backup.
     archive: Summary | None = None
-    #: On the whole cluster; None from versions before 0.3.0.
+    #: The verdict on the whole cluster; None from versions before 0.3.0.
     verdict: Verdict | None = None
 
     def fact(self, role: str, key: str) -> str:

@@ -57,7 +57,7 @@ class NodeOverview:
         self._view: ClusterView | None = None
         self._viewed_at = self._sampled_at = self._detailed_at = self._asked_at = float("-inf")
         self._is_current = True
-        #: As JSON.
+        #: This member's details, encoded as JSON.
         self._details = b""
         self._numbers: dict[str, int] = {}
 

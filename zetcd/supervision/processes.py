@@ -29,11 +29,11 @@ class ActorProcess:
     started_at: float
     #: 0 = the spawner has not answered yet.
     pid: int = 0
-    #: To be killed as soon as its pid is known.
+    #: The process must be killed as soon as its pid is known.
     is_unwanted: bool = False
     sampler: ProcessSampler | None = None
     facts: tuple[tuple[str, str], ...] = _NO_FACTS
-    #: For /metrics, as the actor reported them last.
+    #: The samples for /metrics that the actor last reported.
     reported_samples: tuple[Figure, ...] = ()
 
 

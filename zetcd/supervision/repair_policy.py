@@ -54,7 +54,7 @@ class Repair(msgspec.Struct):
     part: Part
     #: When it began, in seconds since 1970.
     began: float
-    #: It counts towards giving up.
+    #: The repair counts towards the limit at which the member gives up.
     counts: bool
     is_done: bool = False
 
@@ -72,9 +72,9 @@ class Seen(NamedTuple):
     """What the living actors have said; None = nothing yet."""
 
     applied: Index | None = None
-    #: By the store's member table.
+    #: Number of other voters in the store's member table.
     other_voters: int | None = None
-    #: As in `LeaderInfo`.
+    #: See `LeaderInfo.serves_from`.
     serves_from: Index | None = None
     log_counts: bool = False
     wants_snapshot: bool = False
@@ -112,7 +112,7 @@ class RepairPolicy:
         self.has_others = has_others or had_others
         #: There were other voters when the store was last as far as the log.
         self.had_others = had_others
-        #: Its files have not been moved yet.
+        #: Damage whose files have not been moved yet.
         self._pending: list[Found] = []
         self._has_asked_store = False
         self._failed_at = float("-inf")

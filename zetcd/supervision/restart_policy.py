@@ -112,7 +112,7 @@ class Phase(IntEnum):
     STARTING = 1
     #: Has reported.
     RUNNING = 2
-    #: To be killed; its death is expected and not yet reported.
+    #: The actor is being killed; its death is expected but not yet reported.
     KILLED = 3
 
 
@@ -155,7 +155,7 @@ class _Actor:
     restarts: int = -1
     #: How many of those it had asked for, or a repair had.
     planned_restarts: int = 0
-    #: It is being killed because it computes without end, or sleeps where it must not.
+    #: The actor is being killed because it computes endlessly, or sleeps where it must not.
     has_hung: bool = False
 
     @property
@@ -174,9 +174,9 @@ class _Group:
     members: tuple[ActorKey, ...]
     #: Seconds of the deaths within the window, oldest first.
     deaths: deque[float] = field(default_factory=deque)
-    #: Those of them that count towards stopping the member.
+    #: The deaths that count towards stopping the member.
     counted: deque[float] = field(default_factory=deque)
-    #: Its waiting members start at this time.
+    #: When the group's waiting actors start.
     start_at: float = 0.0
 
 

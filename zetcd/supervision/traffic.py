@@ -45,7 +45,7 @@ class NodeTraffic:
         self._reports: dict[Address, tuple[GatewayTraffic, float]] = {}
         self._view: ClusterView | None = None
         self._viewed_at = self._asked_at = self._round_at = float("-inf")
-        #: Since when the gateways are asked; None: they are not.
+        #: When polling of the gateways began; None if they are not being polled.
         self._began: float | None = None
         #: The gateways that wait for an answer, and until when.
         self._waiting: dict[Address, float] = {}

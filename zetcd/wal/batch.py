@@ -122,9 +122,9 @@ class Scan(NamedTuple):
 
     batch: Batch | None
     stop: Stop | None = None
-    #: For `Stop.MORE`: bytes that the window must have, counted from the cursor.
+    #: Bytes that the window must have, counted from the cursor; set with `Stop.MORE`.
     needed_bytes: int = 0
-    #: For `Stop.BAD`.
+    #: Why the batch is invalid; set with `Stop.BAD`.
     reason: str = ""
 
 

@@ -40,7 +40,7 @@ class RecordType(IntEnum):
     HARD_STATE = 2
     CHECKPOINT = 3
     TRAILER = 4
-    #: Since format version 2.
+    #: Added in format version 2.
     LOG_ID = 5
 
 
@@ -93,7 +93,7 @@ class TrailerRecord(NamedTuple):
 
     #: Number of the segment that follows.
     next_number: int
-    #: Its `SegmentHeader.first_index`.
+    #: The `SegmentHeader.first_index` of the next segment.
     next_index: Index
 
 

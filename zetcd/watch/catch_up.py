@@ -132,7 +132,7 @@ def _serve(hub: Hub, chosen: list[Watcher], first: Revision) -> None:
     )
     #: Where to resume the watchers that could not be sent everything.
     stopped: dict[Watcher, Revision] = {}
-    #: Those for whom one revision alone is too much.
+    #: Watchers for which even a single revision is too large.
     large: list[Watcher] = []
     for span, events in hits.items():
         span_composer = SpanComposer(composer, events)

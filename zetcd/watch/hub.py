@@ -39,7 +39,7 @@ _MIB = 1024 * 1024
 class WatchOptions:
     """Limits of a `Hub`. Times are seconds."""
 
-    #: Between two progress notifications of a watcher (etcd: 10 min).
+    #: Interval between a watcher's progress notifications (etcd: 10 min).
     progress_interval: float = 600.0
     #: Bytes of a response body above which a ``fragment`` watcher gets it in parts (etcd: request
     #: limit + 512 KiB).

@@ -39,7 +39,8 @@ class Gateway:
         self.number = number
         #: Bytes that may still be made for it in this turn; not positive = nothing more now.
         self.room_bytes = 1
-        #: It grants credit for each fragment. Native clients grant only for whole revisions, so theirs overdraw it.
+        #: The gateway grants credit for each fragment. Native clients grant it only for whole revisions, so their
+        #: fragments overdraw it.
         self.paces_fragments = False
         self.sessions: dict[int, Session] = {}
         #: Streams that have something to send and found no room.

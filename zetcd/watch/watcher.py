@@ -123,7 +123,7 @@ class Watcher:
         self.watch_id = watch_id
         self.key_range = watched_range(request.key, request.range_end)
         self.variant = variant_of(request)
-        #: As requested; 0 = from the next revision at creation on.
+        #: The requested start revision; 0 = the first revision after the watcher's creation.
         self.start_revision: Revision = request.start_revision
         #: First revision that it still wants.
         self.next_revision: Revision = next_revision

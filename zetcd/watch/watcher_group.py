@@ -76,7 +76,7 @@ class WatcherGroup:
         #: Each span is in one of these two. Those of ranges are also in one of the indexes below.
         self._keys: dict[bytes, Span] = {}
         self._ranges: dict[KeyRange, Span] = {}
-        #: By length of prefix, then prefix; no inner dictionary is empty.
+        #: Spans by prefix length, then by prefix; no inner dictionary is empty.
         self._prefixes: dict[int, dict[bytes, Span]] = {}
         #: Keys of ``_prefixes``, ascending.
         self._prefix_lengths: list[int] = []

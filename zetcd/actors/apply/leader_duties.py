@@ -16,7 +16,7 @@ from zetcd.messages.node import LeaderInfo, Role
 from zetcd.mvcc.backend import Backend
 from zetcd.runtime.mailbox import Mailbox
 
-#: As long as what it signs with.
+#: Size of the key that signs tokens; it matches the size of the hash.
 _TOKEN_KEY_BYTES: Final = 32
 
 

@@ -39,10 +39,10 @@ class LongEntry:
         self._keys = keys
         self._marked: Index = mark.read()
         applier.failed_before = self._marked
-        #: Of the open transaction, decrypted.
+        #: The decrypted entries of the open transaction.
         self.entries: Sequence[LogEntry] = ()
         self.pauses = 0
-        #: From the first pause to the last one.
+        #: Time from the first pause to the last one.
         self.seconds = 0.0
         self._began = 0.0
         self._next_log = 0.0

@@ -39,11 +39,11 @@ class ApplyMetrics:
         self.commit_seconds = Histogram.of(_COMMIT_SECONDS)
         self._batch_seconds = Histogram.of(_BATCH_SECONDS)
         self._defragment_seconds = Histogram.of(_DEFRAGMENT_SECONDS)
-        #: By long task.
+        #: Durations of slices, by long task.
         self._slice_seconds: dict[str, Histogram] = {}
         self._defragment_began = 0.0
         self.is_defragmenting = False
-        #: By type, and whether they succeeded.
+        #: Durations of requests, by type and by whether they succeeded.
         self._request_seconds: dict[tuple[type[Message], bool], Histogram] = {}
         self._slow = 0
         self._puts = self._deletes = self._txns = 0

@@ -19,7 +19,7 @@ from zetcd.runtime.lmdb.defragmentation import DefragmentableStore
 
 #: Pages in use up to which one transaction converts a store: some milliseconds.
 SMALL_BYTES_MAX: Final = 256 * 1024
-#: After a copy that was given up, usually for lack of room. It doubles each time, up to the second number.
+#: Delay after an abandoned copy, usually for lack of space. It doubles each time, up to the maximum.
 _RETRY_SECONDS_MIN: Final = 10.0
 _RETRY_SECONDS_MAX: Final = 600.0
 _NEVER: Final = float("inf")

@@ -54,9 +54,9 @@ _Tables = TypeVar("_Tables", bound=OpenTables)
 class Shortfall:
     """What was not there when a store was opened."""
 
-    #: For the supervisor.
+    #: Damage to report to the supervisor.
     damaged: list[DamageFound] = field(default_factory=list)
-    #: For raft, as in `ApplyState`.
+    #: The index to report to raft as `ApplyState.missing_index`.
     missing_index: Index = 0
 
 

@@ -125,7 +125,7 @@ INBOX: Final = UnionDecoder(_Inbox)
 _STORE_RETRY_SECONDS: Final = 0.05
 #: While watch is held back, or its pipe is full, this is checked again this often.
 _WATCH_RETRY_SECONDS: Final = 0.005
-#: Between two samples of the revision, which give the changes of keys their times.
+#: Interval between samples of the revision. The samples are used to date changes of keys.
 _REVISION_SECONDS: Final = 2.0
 #: Share of the time given for draining that requests may still use.
 _DRAIN_SHARE: Final = 0.9

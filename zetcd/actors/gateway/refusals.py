@@ -21,7 +21,7 @@ _ADVICE: Final = {
     "watch-requests": "find the client that sends watch requests without end",
     "watches": "raise gateway.session-watches-max or gateway.watches-max",
 }
-#: Between two lines about one limit.
+#: Minimum interval between two log lines about the same limit.
 _INTERVAL_SECONDS: Final = 5.0
 
 

@@ -11,7 +11,7 @@ from zetcd.actors.actor import APPLY
 from zetcd.messages.storage import StorageApply
 from zetcd.runtime.mailbox import Mailbox
 
-#: For this time after a request of this node's clients, committed entries go to apply at once.
+#: How long after a request from this node's clients committed entries are sent to apply without delay.
 _AWAITED_SECONDS: Final = 1.0
 #: Otherwise they go at the next tick, or when this many entries wait.
 _BATCHED_ENTRIES_MAX: Final = 64

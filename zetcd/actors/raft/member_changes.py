@@ -47,7 +47,7 @@ class MemberChanges:
             is_strict=config.strict_reconfig_check, learners_max=config.max_learners
         )
         self._election_seconds = config.election_timeout / 1000
-        #: Until when this leader tries to hand over before it lets itself be removed.
+        #: Deadline for this leader to hand over leadership before it allows its own removal.
         self._hand_over_until = float("-inf")
         #: Promotions of learners that were proposed, and why others were refused.
         self._promoted = 0

@@ -22,7 +22,7 @@ class Proposals:
         #: About what one call of the core may hold.
         self._group_bytes_max = config.raft.append_bytes_max
         self.deferred = Deferred(config.request_timeout_seconds())
-        #: Those of this node with their senders, and those of followers; each in order.
+        #: This node's proposals with their senders, and the followers' proposals; both in order.
         self._own: list[tuple[Address, Propose]] = []
         self._forwarded: list[ForwardProposal] = []
 

@@ -56,7 +56,7 @@ class Reads:
         self._start_id = setting.config.start_id
         self._core: RawNode | None = None
         self._info = LeaderInfo(0, 0, Role.FOLLOWER)
-        #: By context, in order.
+        #: The waiting reads by context, in order.
         self._waiting: dict[int, _Waiting] = {}
         self._last_context = self._mailbox.incarnation << 32
         #: No lessor's answer may be older; see `lessor_restarted`.

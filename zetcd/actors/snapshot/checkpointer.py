@@ -43,13 +43,13 @@ class CheckpointPauses(NamedTuple):
 
     #: The store is polled for its applied index at most this often.
     poll: float = 1.0
-    #: After a checkpoint that could not be made, the next is not tried before this long.
+    #: Minimum delay before the next attempt after a checkpoint has failed.
     after_failure: float = 30.0
     #: A mark that is not confirmed is sent again after this long; the log may not have come so far.
     mark_again: float = 5.0
 
 
-#: Those of a member.
+#: The pauses that a member uses.
 PAUSES = CheckpointPauses()
 #: A reader that waits for a compaction asks again after this long.
 WAITING_SECONDS: Final = 0.01
@@ -85,7 +85,7 @@ class Checkpointer:
         )
         self._kept = config.snapshot.checkpoints_kept
         self._pause_seconds = files.slice_bytes / config.snapshot.write_bytes_per_second
-        #: As wal said last; None = it has not said anything.
+        #: The size that wal last reported; None before its first report.
         self._log_size: LogSize | None = None
         #: `LogSize.checkpoint_floor`.
         self._floor: Index = 0
@@ -113,7 +113,7 @@ class Checkpointer:
         self.failed_count = 0
         self._bytes_written = 0
         self._seconds_last = 0.0
-        #: From the beginning of each checkpoint to its being durable.
+        #: Time from the start of each checkpoint until it is durable.
         self.seconds = Histogram.of("etcd_debugging_snap_save_total_duration_seconds")
         self._log: structlog.stdlib.BoundLogger = structlog.get_logger()
 

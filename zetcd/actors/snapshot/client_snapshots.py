@@ -57,7 +57,7 @@ class _Backup:
     #: The store must have this entry.
     needed_index: Index
     used_at: float
-    #: From then on no file rests until this one is whole.
+    #: Time after which work on all files continues without pauses, until this file is complete.
     rest_until: float
     #: Does the work until the file is whole; None = it waits for the store, since ``used_at``.
     steps: Generator[None, None, None] | None = None

@@ -91,7 +91,7 @@ class DivergenceCheck:
         self._step_at = float("inf")
         self._stepped: tuple[int, bytes] | None = None
         self._step_retry_at = 0.0
-        #: Of the round under way: who takes part, whom CORRUPT names, and whether its digest is complete.
+        #: The current round: its participants, the members under a CORRUPT alarm, and whether its digest is complete.
         self._members: tuple[NodeID, ...] = ()
         self._named: tuple[NodeID, ...] = ()
         self._is_complete = False

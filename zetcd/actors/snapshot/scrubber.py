@@ -36,7 +36,7 @@ _TURN_SECONDS: Final = 0.003
 _CHEAP_SECONDS: Final = 0.06
 _INTERVAL_SECONDS: Final = 60.0
 _INTERVAL_SECONDS_MAX: Final = 3_600.0
-#: Before the first round, and while a round waits for word from wal.
+#: Pause before the first round, and while a round waits for a message from wal.
 _PAUSE_SECONDS: Final = 0.5
 
 #: Yields after each slice: about which share is done, or None if it waits.
@@ -47,7 +47,7 @@ _Slices: TypeAlias = Generator[float | None, None, None]
 class _Rounds:
     """The rounds over one part of a member's files."""
 
-    #: Of the next slice, or of the next round; infinity = there is nothing to read.
+    #: When the next slice or round is due; infinity if there is nothing to read.
     due_at: float = float("inf")
     slices: _Slices | None = None
     began: float = 0.0

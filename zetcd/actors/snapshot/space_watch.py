@@ -26,10 +26,10 @@ from zetcd.mvcc.state import load_state
 from zetcd.runtime.clock import Clock
 
 _READ_SECONDS: Final = 2.0
-#: Between two measurements: at least this time, and this multiple of the CPU time that one takes.
+#: Minimum pause between measurements: in seconds, and as a multiple of the CPU time of one measurement.
 _REST_SECONDS_MIN: Final = 30.0
 _REST_RATIO: Final = 50
-#: Under an alarm an administrator waits for the result, and only deletions and compactions change it.
+#: The ratio during an alarm. An administrator awaits the result, which only deletions and compactions change.
 _REST_RATIO_IN_ALARM: Final = 2
 #: The pause after a slice, as a multiple of its time.
 _PAUSE_RATIO: Final = 2
@@ -59,7 +59,7 @@ class SpaceWatch:
         self._read_at = clock.now() if quota_bytes else float("inf")
         self._measure: StoreMeasure | None = None
         self._slice_at = 0.0
-        #: Of the newest measurement: the store when it began, when it ended, and its CPU time.
+        #: The newest measurement: the state of the store at its start, its end time, and its CPU time.
         self._measured_store = Reading(0, 0)
         self._measured_at = float("-inf")
         self._measure_seconds = 0.0

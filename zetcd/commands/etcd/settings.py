@@ -26,7 +26,7 @@ class LauncherError(Exception):
 class Settings:
     """Flags that were set, in the order in which they were."""
 
-    #: By the name as it was written, which may be an alias.
+    #: Values by flag name as it was written, which may be an alias.
     given: dict[str, Value] = field(default_factory=dict)
     #: The YAML file they come from; empty = command line and environment.
     file: str = ""

@@ -31,7 +31,7 @@ from zetcd.messages.watch import WatchCreateRequest
 
 #: Omitted refusals are counted in a line at most this often.
 _OMITTED_SECONDS: Final = 10.0
-#: After these, a proposed request may still have been executed.
+#: Error codes after which a proposed request may still have been executed.
 _UNKNOWN_OUTCOMES: Final = (Code.CANCELED, Code.DEADLINE_EXCEEDED, Code.UNAVAILABLE, Code.UNKNOWN)
 #: Served while required lines cannot be written: leases must not expire for that, and administrators need the status.
 _NEVER_REFUSED: Final = frozenset({LeaseKeepAliveRequest, StatusRequest, HealthRequest})

@@ -67,7 +67,7 @@ _FIELDS: Final = {
     kind: tuple([(each.partition(":")[0], each.rpartition(":")[2]) for each in shown])
     for kind, shown in _SHOWN.items()
 }
-#: They are numbers that clients show like this.
+#: Numeric fields that clients display in hexadecimal.
 _HEXADECIMAL: Final = frozenset({"lease", "member_id"})
 _READS: Final = kinds_with(Audited.READ)
 _VITAL: Final = kinds_with(Audited.VITAL)

@@ -47,9 +47,9 @@ _METHODS: Final = {
 class SlowRequest(NamedTuple):
     """A request that took long."""
 
-    #: From its arrival to its answer.
+    #: Time from the request's arrival to its response.
     seconds: float
-    #: By which the protocol knows its client.
+    #: The id by which the protocol finds the request's client.
     request_id: int
     method: str
     #: The request without values; of other calls than those about keys, etcd says only how long they took.
@@ -58,7 +58,7 @@ class SlowRequest(NamedTuple):
     request_bytes: int = -1
     response_count: int = -1
     response_bytes: int = -1
-    #: It changes no key: apply does not know of it.
+    #: The request changes no key, so apply does not see it.
     is_read: bool = False
 
 

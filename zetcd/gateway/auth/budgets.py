@@ -26,7 +26,7 @@ class Budgets:
             if self._read.response_bytes == _DEFAULTS.response_bytes_max
             else self._read.response_bytes,
         )
-        #: By name; a user without one has none.
+        #: Budgets by user name; a user who is not listed has no budget of their own.
         self.of_users: dict[str, Budget] = {}
 
     def of_read(self, pending: Pending) -> Budget:

@@ -66,11 +66,11 @@ class Authenticator:
         #: Whether callers matter; true until a store says otherwise.
         self.is_enabled = True
         self._revision = 0
-        #: By text. When the first is full it becomes the second, whose tokens come back when they are used.
+        #: Two caches of tokens by text. A full first cache becomes the second, from which a token returns when used.
         self._known: dict[str, _Known] = {}
         self._known_before: dict[str, _Known] = {}
         self._withdrawals = 0
-        #: By token, `Tokens.signed_user` since the last withdrawal.
+        #: Results of `Tokens.signed_user` by token, cached since the last withdrawal.
         self._signed_users: dict[str, str] = {}
 
     def set_backend(self, backend: Backend | None) -> None:

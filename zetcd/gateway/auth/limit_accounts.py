@@ -98,9 +98,9 @@ class Account:
         if limit.write_rate:
             what = f"written bytes a second {self.whose}"
             self.writes = Rate(limit.write_rate, limit.write_rate * BURST_WRITE_SECONDS, what)
-        #: At least as many as there are.
+        #: An upper bound on the number of open watches.
         self.watches_count = 0
-        #: On which the user has asked something; some may be closed.
+        #: Connections on which the user has sent a request; some may be closed.
         self._connections: set[int] = set()
         self._renewed: set[LeaseID] = set()
         self._renewed_until = 0.0

@@ -109,7 +109,7 @@ class Limits:
         self._watches = watches
         self._is_connected = is_connected
         self._count_at = float("-inf")
-        #: For /metrics.
+        #: Number of refusals, for /metrics.
         self.refused_count = 0
 
     def set_backend(self, backend: Backend | None) -> None:

@@ -67,7 +67,7 @@ def _list_health(call: LocalCall) -> None:
     call.transport.answer(call.token, answer.SerializeToString())
 
 
-#: By path.
+#: The answers by path.
 LOCAL_ANSWERS: Final[Mapping[str, LocalAnswer]] = {
     "/grpc.health.v1.Health/Check": _check_health,
     "/grpc.health.v1.Health/Watch": _watch_health,

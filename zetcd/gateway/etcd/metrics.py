@@ -87,7 +87,7 @@ class ClientVersions:
 
     def __init__(self) -> None:
         """Start at 0."""
-        #: By identity: calls with the same headers share their head, and comparing heads costs more.
+        #: Counts by the identity of the head. Calls with equal headers share a head, and comparing heads costs more.
         self._recent: dict[int, _Calls] = {}
         self._totals: dict[tuple[str, str], int] = {}
 

@@ -38,9 +38,9 @@ class _Waiting:
         #: Messages and jobs, each with the bytes that it holds.
         self.items: deque[tuple[bytes | Job, int]] = deque()
         self.size = 0
-        #: They are parts of one message whose length was announced.
+        #: The items are parts of one message whose length was announced.
         self.are_parts = are_parts
-        #: It is one large response.
+        #: The items make up one large response.
         self.is_answer = is_answer
         #: How the call ends after them; None: it continues.
         self.status: GrpcStatus | None = None

@@ -104,7 +104,7 @@ class _Run:
     awaits: Await | None = None
     waits: _Waits | None = None
     is_emitting: bool = False
-    #: Its call is over, and it waits for the outcome of its last write.
+    #: The call has ended, but the recipe still waits for the outcome of its last write.
     is_abandoned: bool = False
     #: Lease renewed last, and when it is again.
     renewed: LeaseID = 0

@@ -169,7 +169,7 @@ def _without_key(_data: bytes) -> Message:
     return StatusRequest()
 
 
-#: For each of `RECIPES`: bytes of a call → the request as which it counts towards limits.
+#: A function for each of `RECIPES` that turns the bytes of a call into the request that counts towards limits.
 COUNTED_AS: Final[Mapping[str, Callable[[bytes], Message]]] = {
     "/etcdserverpb.Maintenance/Snapshot": _without_key,
     "/v3lockpb.Lock/Lock": reader(v3lock_pb2.LockRequest, _locking),

@@ -18,7 +18,7 @@ _CALL_BYTES: Final = 512
 #: A connection with no more open calls has not filled the gateway, and does not wait for those that have.
 _FEW_CALLS: Final = 8
 
-#: By connection, in the order of their turns; then by token.
+#: Waiting calls by connection, in the order of the connections' turns, and then by token.
 _Lanes = OrderedDict[int, OrderedDict[int, Call]]
 
 

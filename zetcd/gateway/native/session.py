@@ -60,7 +60,7 @@ class Session:
         self.client = client
         #: Whose key encrypts the connection; None = it is unencrypted.
         self.owner = owner
-        #: Of the client, without a port; empty = not known.
+        #: The client's address without its port; empty if unknown.
         self.address = ""
         self.is_open = True
         #: Both are empty unless its writes can be fenced: see `zetcd.gateway.fencing`.
@@ -72,7 +72,7 @@ class Session:
         self.last_seen = now
         self.pinged_at = float("-inf")
         self.pending: dict[int, Pending] = {}
-        #: Of all requests that were read, whatever became of them.
+        #: The highest id of any request that was read, whatever its outcome.
         self.highest_request_id = 0
         self.outbox: deque[bytes] = deque()
         self.outbox_bytes = 0

@@ -79,9 +79,9 @@ class WatchFrames:
         """Start without sessions."""
         self._watches = watches
         self.dismiss = dismiss
-        #: By session id: those that have sent a frame of a watch stream.
+        #: Clients that have sent a frame of a watch stream, by session id.
         self._clients: dict[int, _Client] = {}
-        #: Those for which frames wait.
+        #: Clients that have frames waiting to be sent.
         self._sending: dict[_Client, None] = {}
         self.waiting_bytes = 0
 

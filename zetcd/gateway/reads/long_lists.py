@@ -40,7 +40,7 @@ _SLICE_BYTES: Final = 256 * 1024
 #: The head of an array, in its longest form.
 _ARRAY: Final = struct.Struct(">BI")
 _ARRAY_MARK: Final = 0xDD
-#: That of an array of fewer than 16 items, less their number.
+#: The first byte of an array of fewer than 16 items is this value plus the number of items.
 _SHORT_ARRAY_MARK: Final = 0x90
 _WITH_LISTS: Final = (RangeResponse, TxnResponse, LeaseLeasesResponse, LeaseTimeToLiveResponse)
 _EMPTY: Final = msgspec.Raw(b"\x90")
@@ -55,7 +55,7 @@ class ResponseSize:
         """Start empty."""
         self._bytes_max = bytes_max
         self.bytes = 0
-        #: Those of them that are encoded.
+        #: The number of those bytes that are already encoded.
         self.encoded_bytes = 0
 
     def add(self, size: int) -> None:

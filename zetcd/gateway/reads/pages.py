@@ -27,7 +27,7 @@ COUNT_MAX: Final = 100
 #: Work of one step and of a whole page, as `zetcd.mvcc.reading` counts it.
 STEP_WORK: Final = 1_000
 PAGE_WORK_MAX: Final = 4_000
-#: With base64 and the names of its fields, the JSON of a page stays below 50 KB.
+#: Size limit of a page. It keeps the page's JSON below 50 KB, including base64 and field names.
 _PAGE_BYTES_MAX: Final = 32_000
 _SEPARATOR_BYTES_MAX: Final = 8
 _CONTAINS_BYTES_MAX: Final = 1_024

@@ -25,9 +25,9 @@ _SETTLE_SECONDS: Final = 5
 class Moment(NamedTuple):
     """Where a member's store stood at some time, as far as its samples tell."""
 
-    #: It had this revision or a later one; 0 = the time is before the first sample.
+    #: Lower bound on the store's revision; 0 if the time is before the first sample.
     revision: Revision
-    #: It had no later one than this; 0 = not known.
+    #: Upper bound on the store's revision; 0 if unknown.
     revision_max: Revision
     #: Time of the first sample, in seconds since 1970.
     known_since: int
@@ -110,9 +110,9 @@ class Turn:
         self.term: Term = 0
         self.transaction: ReadTransaction
         self.view: View
-        #: Of one part of a range.
+        #: Size of one fragment of a range.
         self.fragment_bytes = limits.fragment_bytes
-        #: Of one sort, and of a response that is built whole.
+        #: Memory limit for one sort, or for a response that is built whole.
         self.memory_bytes_max = limits.read_memory_bytes_max
         self.whole_bytes_max = limits.write_response_bytes_max
         #: All answers together hold much: send what can be sent.

@@ -22,7 +22,7 @@ from zetcd.name_lookup import shown_address
 #: Bytes in a socket's buffer beyond which no more DATA is made, and below which sending resumes.
 WRITE_BUFFER_BYTES_HIGH: Final = 256 * 1024
 WRITE_BUFFER_BYTES_LOW: Final = 64 * 1024
-#: In the smallest calls of gRPC, this is about 2,000 of them.
+#: Size limit of one read from a socket: about 2,000 of the smallest gRPC calls.
 READ_BYTES_MAX: Final = 64 * 1024
 #: How long the last bytes of a connection may take to leave.
 CLOSE_SECONDS_MAX: Final = 5.0
@@ -37,7 +37,7 @@ TakeOver = Callable[[asyncio.Transport, bytes], None]
 
 #: What a transport tells the application of.
 E = TypeVar("E")
-#: For an interface that only takes it.
+#: The event type of an interface that only consumes events.
 E_contra = TypeVar("E_contra", contravariant=True)
 
 
@@ -341,7 +341,7 @@ class SocketConnection(asyncio.Protocol, Generic[E]):
     def __init__(self, server: SocketServer[E]) -> None:
         """Belong to ``server``."""
         self._server = server
-        #: As `Transport` knows it; 0: not taken in.
+        #: The connection's number in `Transport`; 0 if it has not been accepted.
         self.number = 0
         self.socket: asyncio.Transport
         #: Received and not yet parsed; the socket is not read meanwhile.

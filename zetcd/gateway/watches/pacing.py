@@ -11,7 +11,7 @@ from typing import Final
 
 #: Bytes that may wait for clients before watch is held back: half of what ends the streams that read least.
 WAITING_BYTES_MAX: Final = 128 * 1024 * 1024
-#: It is held back as long as clients read this much in this time.
+#: The watch actor is held back as long as clients read this many bytes in this time.
 _READ_BYTES: Final = 1024 * 1024
 _READ_SECONDS: Final = 1.0
 

@@ -52,7 +52,7 @@ class Watcher:
         self.is_mid_revision = False
         #: Watch was asked to remove it and has not answered.
         self.is_canceling = False
-        #: Its client was told that it has ended, and gets nothing more of it.
+        #: The client was told that the watcher has ended, and receives nothing more from it.
         self.is_revoked = False
 
 

@@ -107,7 +107,7 @@ class WatchSession:
         #: Streams whose next request can be taken, next first. A plain dictionary finds its first entry slowly
         #: after many deletions.
         self.due: OrderedDict[Stream, None] = OrderedDict()
-        #: Of all its streams.
+        #: Number of watchers on all streams of the session.
         self.watchers_count = 0
         self.held_bytes = 0
 

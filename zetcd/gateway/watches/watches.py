@@ -49,7 +49,7 @@ MESSAGES_PER_TURN_MAX: Final = 512
 UNANSWERED_MAX: Final = 1_024
 #: Bytes of the requests that wait in all streams; beyond it the session with the most ends.
 HELD_BYTES_MAX: Final = 256 * 1024 * 1024
-#: After a change of permissions a turn authorizes this many watchers again, and those that have events.
+#: Watchers that one turn reauthorizes after a change of permissions, in addition to those that have events.
 AUTHORIZED_WATCHERS_MAX: Final = 256
 #: Election timeouts for which a read index is waited for: enough for an election that must be repeated.
 _ELECTION_TIMEOUTS: Final = 3
@@ -71,7 +71,7 @@ class SharedReadIndex:
         self._service = service
         self._wait_seconds = _ELECTION_TIMEOUTS * election_timeout_seconds
         self._wake = wake
-        #: Those for which no index has been asked yet.
+        #: Streams for which no read index has been requested yet.
         self.collected: list[Stream] = []
         #: The highest revision at which a watcher was let in. It stays true if the store is rebuilt meanwhile.
         self.revision: Revision = 0

@@ -50,7 +50,7 @@ class LogContent:
     entries_count: int = 0
     log_bytes: int = 0
     tail: TailVerdict = field(default_factory=lambda: TailVerdict(Tail.CLEAN))
-    #: As in `HistoryState`.
+    #: See `HistoryState.is_outdated`.
     is_outdated: bool = False
 
     def why_incomplete(self) -> str:

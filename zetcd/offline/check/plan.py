@@ -22,7 +22,7 @@ class Base:
     name: str = ""
 
 
-#: Before the first entry there is nothing.
+#: The empty state before the first entry.
 EMPTY_BASE = Base(0, 0)
 
 

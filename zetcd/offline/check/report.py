@@ -17,7 +17,7 @@ class CheckResult(Enum):
     OK = "ok"
     #: Something is damaged, missing or not what it must be.
     CORRUPT = "corrupt"
-    #: It could not be checked; never counts as passed.
+    #: The part could not be checked. This never counts as passed.
     SKIPPED = "skipped"
 
 

@@ -25,7 +25,7 @@ from zetcd.runtime.files.log_scan import PREPARED_NAME, segment_names
 from zetcd.wal.segment import SEGMENT_HEADER_BYTES, is_of_later_release
 
 DAMAGED_NAME: Final = "damaged"
-#: For this time the files of a finished repair are kept.
+#: How long the files of a finished repair are kept.
 _KEPT_SECONDS: Final = 7 * 86_400
 #: The files of this many repairs of each part are kept, because a refill can bring the damage back.
 _KEPT_REPAIRS: Final = 3

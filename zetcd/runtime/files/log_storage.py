@@ -110,13 +110,13 @@ class LogStorage:
         self._format_version = FORMAT_VERSION
         #: What new segments have as `SegmentHeader.is_upgraded`.
         self._is_upgraded = False
-        #: By number, ascending; the last one is being written.
+        #: Segments by ascending number; the last one is being written.
         self._segments: dict[int, Segment] = {}
         self._reader = LogReader(filesystem, directory, self._segments)
         self._file: File | None = None
         self._lock: File | None = None
         self._synced: SyncedEnd | None = None
-        #: In the segment being written: where the zeros end that this process has written ahead.
+        #: Offset in the current segment up to which this process has written zeros in advance.
         self._zeroed_end = 0
         self._is_sync_due = False
         self._has_failed = False

@@ -10,7 +10,7 @@ import os
 from pathlib import Path
 from typing import Final
 
-#: It names keys, users and addresses.
+#: The file is not world-readable, because it names keys, users and addresses.
 _MODE: Final = 0o640
 #: Without O_NONBLOCK, a pipe without a reader would never be opened.
 _FLAGS: Final = os.O_WRONLY | os.O_CREAT | os.O_APPEND | os.O_CLOEXEC | os.O_NONBLOCK

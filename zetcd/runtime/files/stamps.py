@@ -34,11 +34,11 @@ class Stamp(msgspec.Struct, frozen=True):
     """What a stamp file holds, as JSON."""
 
     id: str
-    #: Of the log: 0 = ``member/`` may not have been stamped yet.
+    #: The stamp's number. In the log's stamp, 0 means that ``member/`` may not have been stamped yet.
     number: int
     #: When and how this data began, for people.
     origin: str
-    #: Of the other fields; 0 = an earlier release wrote it.
+    #: Checksum of the other fields; 0 if an earlier release wrote the stamp.
     checksum: int = 0
 
     def summed(self) -> Stamp:
@@ -55,7 +55,7 @@ class Stamp(msgspec.Struct, frozen=True):
 #: Stands for a file that cannot be read. It proves nothing, and is written again.
 _DAMAGED: Final = Stamp("", 0, "")
 _STAMP_BYTES_MAX: Final = 1_024
-#: With id and number.
+#: Pattern of the stamp files whose names contain the id and the number.
 _NAMED_STAMPS: Final = "stamp-*-*"
 
 

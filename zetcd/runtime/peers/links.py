@@ -73,7 +73,7 @@ class PeerFrame:
         self.sender = sender
         self.kind = kind
         self.body = body
-        #: Of the sender; 0.1.0 and 0.2.0 both send 0.
+        #: The sender's log version; 0.1.0 and 0.2.0 both send 0.
         self.log_version = log_version
 
 

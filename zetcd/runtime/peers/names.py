@@ -15,7 +15,7 @@ from zetcd.runtime.tls.contexts import PeerCertificate, alternative_names, is_fo
 
 #: An answer that takes longer counts as none.
 _LOOKUP_SECONDS: Final = 2.0
-#: After this the last answer is used, if there is one.
+#: How long to wait for a lookup before using the previous answer, if there is one.
 _PATIENCE_SECONDS: Final = 0.5
 
 

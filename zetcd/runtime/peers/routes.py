@@ -136,7 +136,7 @@ class PeerRoutes:
         return endpoint
 
 
-#: Without a tunnel: every member is where its URL says.
+#: Routes without a tunnel: every member is reached at its URL.
 DIRECT: Final = PeerRoutes()
 
 

@@ -17,11 +17,11 @@ _MEMORY_SECONDS: Final = 30.0
 class ProcessMetrics(NamedTuple):
     """Metrics of one process."""
 
-    #: Of one core, between the last two samples.
+    #: CPU use between the last two samples, as a percentage of one core.
     cpu_percent: float = 0.0
     cpu_seconds: float = 0.0
     rss_bytes: int = 0
-    #: Its share of memory: a page of several processes counts for each of them in part.
+    #: The proportional set size: a shared page is divided among the processes that share it.
     memory_bytes: int = 0
     fds: int = 0
     threads: int = 0

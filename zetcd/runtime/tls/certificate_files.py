@@ -33,7 +33,7 @@ class Summary(NamedTuple):
     #: Unix seconds.
     expires_at: float
     is_weak: bool
-    #: Of its DER form, in hexadecimal.
+    #: Hash of the certificate's DER form, in hexadecimal.
     sha256: str
     certificate: Certificate
 

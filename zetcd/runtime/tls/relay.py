@@ -136,7 +136,7 @@ class PeerRelay:
         #: Every end that is open.
         self._ends: set[PipedEnd] = set()
         self._drained: asyncio.Future[None] | None = None
-        #: Of them, the joined ones towards other members.
+        #: The open ends that face other members and have been joined.
         self._inbound: set[PipedEnd] = set()
         self._outbound: dict[PipedEnd, Destination] = {}
         self._refused_count = 0

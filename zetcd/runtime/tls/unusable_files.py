@@ -13,7 +13,7 @@ from zetcd.keys.unreadable import advice_for
 
 #: OpenSSL's reasons for a key that is not the certificate's.
 _MISMATCHES: Final = ("KEY_VALUES_MISMATCH", "KEY_TYPE_MISMATCH", "NO_CERTIFICATE_ASSIGNED")
-#: Its reasons for a certificate that is too weak.
+#: OpenSSL's reasons for a certificate that is too weak.
 _WEAKNESSES: Final = {
     "EE_KEY_TOO_SMALL": "the certificate's key is too short",
     "CA_KEY_TOO_SMALL": "the key of an authority in the file is too short",

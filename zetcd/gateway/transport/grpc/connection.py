@@ -74,7 +74,7 @@ class Shared:
         self.dirty: dict[int, Connection] = {}
         #: Connections with answers to PINGs that wait, the longest wait first.
         self.holding: dict[int, Connection] = {}
-        #: By connection, the fragments of a long header block whose end is missing; the oldest first.
+        #: Fragments of unfinished long header blocks by connection, oldest first.
         self.long_blocks: dict[int, list[bytes]] = {}
         #: Plain requests are served, and so many have come since the last check.
         self.serves_requests = False
@@ -199,7 +199,7 @@ class Connection:
         self.is_last_call_over = False
         #: Calls that the last GOAWAY will report as unread. From the first of them on, new streams are ignored.
         self.unread_ids: dict[int, None] = {}
-        #: With such calls: the highest stream that was not ignored.
+        #: The highest stream id that was not ignored; meaningful only if there are unread calls.
         self.last_taken_id = 0
 
     def _start_intake(self, now: float) -> None:
@@ -210,7 +210,7 @@ class Connection:
         self.grants: dict[int, int] = {}
         self.granted_at = now
         self.intake_bytes = 0
-        #: Of whole calls that wait for the application.
+        #: Size of the complete calls that wait for the application.
         self.waiting_bytes = 0
 
     def token_of(self, stream_id: int) -> int:

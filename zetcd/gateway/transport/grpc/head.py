@@ -22,7 +22,7 @@ from zetcd.http2.hpack import ENTRY_OVERHEAD_BYTES, Field, pack_field
 class Method:
     """One RPC that is served; compared by identity, so that it can be a key of the application."""
 
-    #: As in ``:path``: ``/package.Service/Method``.
+    #: The value of ``:path``: ``/package.Service/Method``.
     path: str
     #: Whether the client sends any number of messages rather than one.
     client_streams: bool = False
@@ -43,7 +43,7 @@ class Head:
     is_gzip: bool = False
     #: Bytes of the request's body as announced; None: not announced.
     content_length: int | None = None
-    #: Of the client's certificate, if that says who it is; empty: it does not.
+    #: Common name of the client certificate; empty if it identifies no user.
     common_name: str = ""
 
     @property
@@ -70,7 +70,7 @@ class RefusedRequest:
 
     #: The answer's header block; None: the request is malformed, and its stream is reset.
     block: bytes | None
-    #: For clients that do not speak gRPC.
+    #: The response body for clients that do not speak gRPC.
     body: bytes = b""
     #: Not gRPC at all; answered in HTTP's form once the request has ended.
     is_foreign: bool = False

@@ -70,7 +70,7 @@ class TransportOptions:
 
     # --- liveness
 
-    #: From the connection to its first SETTINGS.
+    #: Time allowed between connecting and the first SETTINGS frame.
     handshake_timeout: float = 10.0
     #: A client may ping this often (etcd: ``grpc-keepalive-min-time``).
     ping_interval_min: float = 5.0

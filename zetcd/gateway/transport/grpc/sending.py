@@ -50,9 +50,9 @@ _OK_END_FLAGS: Final = END_HEADERS | END_STREAM
 class Sent(IntEnum):
     """What became of a message for a stream."""
 
-    #: It is on its way or waits in the stream's queue.
+    #: The message was sent, or waits in the stream's queue.
     TAKEN = 0
-    #: It was not taken; `Writable` will say when to try again.
+    #: The message was not accepted; `Writable` will say when to try again.
     FULL = 1
     #: The call is over.
     GONE = 2

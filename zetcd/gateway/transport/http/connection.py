@@ -82,7 +82,7 @@ class HttpConnection:
         self.surface = surface
         #: The client came by TLS.
         self.is_secure = is_secure
-        #: Over gRPC its certificate would say who the client is.
+        #: The client's certificate would identify a user over gRPC.
         self.has_user = False
         self.machine = h11.Connection(
             h11.SERVER, max_incomplete_event_size=shared.options.header_bytes_max

@@ -37,7 +37,7 @@ class Request(NamedTuple):
     """A request's first line and headers."""
 
     method: str
-    #: Without the query; percent-encoding undone.
+    #: The percent-decoded path, without the query.
     path: str
     query: tuple[tuple[str, str], ...]
     #: Names in lower case.

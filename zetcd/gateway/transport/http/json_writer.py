@@ -29,7 +29,7 @@ class _Level:
     """A message whose end has not come."""
 
     kind: type[ProtoMessage]
-    #: Its bytes that are not translated yet.
+    #: Bytes of the message that are not translated yet.
     left: int
     #: Name of the list that is not closed; empty: none.
     open_list: str = ""

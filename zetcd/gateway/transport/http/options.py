@@ -73,10 +73,10 @@ class HttpOptions:
 
     # --- time
 
-    #: For TLS, and for the first line and the headers of a request once its first byte came (etcd has
-    #: five minutes).
+    #: Timeout for the TLS handshake, and for a request's first line and headers, counted from its first byte (etcd
+    #: allows five minutes).
     handshake_timeout: float = 10.0
-    #: For a body that is one message; a stream of messages may take as long as it likes.
+    #: Timeout for a body that is a single message. A stream of messages has no timeout.
     body_timeout: float = 60.0
     #: Silence between two requests.
     idle_timeout: float = 120.0
