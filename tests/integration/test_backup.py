@@ -16,10 +16,12 @@ import pytest
 
 from tests.integration.cluster import PATIENCE_SECONDS, Cluster, Node, wait_until
 from tests.ports import free_ports
+from zetcd.archive.memory import MEMORY_DECODER, MEMORY_NAME
 from zetcd.archive.object_names import parse_segment_name
 from zetcd.client import Client
 from zetcd.commands.status import node_table
 from zetcd.config import load_config
+from zetcd.runtime.files.remembered import read_remembered
 from zetcd.supervision.status_query import ask
 
 pytestmark = pytest.mark.integration
@@ -186,3 +188,58 @@ def test_members_archive_together_and_go_on_without_each_other(tmp_path: Path) -
     assert "points" in backup("verify", archive)
     with restored(archive, tmp_path / "new") as client:
         assert keys_of(client) == expected
+
+
+def replace_disk(node: Node) -> None:
+    node.kill()
+    shutil.rmtree(node.data_dir)
+    node.start_serving()
+
+
+def wait_for_backup_findings(node: Node, *codes: str) -> None:
+    def are_shown() -> bool:
+        status = node.status()
+        if status is None or status.verdict.failures_tolerated < 1:
+            return False
+        return codes == tuple(e.code for e in status.verdict.findings if "backup" in e.code)
+
+    wait_until(are_shown, f"the findings {codes}", 2 * PATIENCE_SECONDS)
+
+
+@pytest.mark.timeout(400)
+def test_an_encrypted_archive_outlives_machines_and_its_last_archiver_is_missed(
+    tmp_path: Path,
+) -> None:
+    archive, key = tmp_path / "archive", tmp_path / "backup.key"
+    archive.mkdir()
+    options = ("--recipient", backup("key", key).strip(), "--keep", "7d")
+    with Cluster(tmp_path / "old") as cluster:
+        first, second, third = cluster.nodes
+
+        def put_and_archive(name: bytes, *archivers: Node) -> None:
+            for each in archivers:
+                wait_until((each.data_dir / "wal/archived.json").exists, "the archiver runs")
+            with Client(third.endpoint, timeout=PATIENCE_SECONDS) as client:
+                revision = client.put(name, b"1").header.revision
+            wait_until(lambda: archived_revision(archive) >= revision, "the put is archived")
+
+        cluster.move_leader(third)
+        with archiving(second, archive, *options):
+            with archiving(first, archive, *options):
+                put_and_archive(b"by both", first, second)
+            replace_disk(first)
+            assert "still runs" in backup("end", second.config_path, code=1)
+        backup("end", second.config_path)
+        with archiving(first, archive, *options):
+            put_and_archive(b"by the new machine", first)
+            memory = third.data_dir / "wal" / MEMORY_NAME
+            wait_until(
+                lambda: read_remembered(memory, MEMORY_DECODER).cluster.is_archived,
+                "the others know",
+            )
+        replace_disk(first)
+        wait_for_backup_findings(first, "backup-missing")
+        backup("end", third.config_path)
+        wait_for_backup_findings(first)
+    listed = backup("log", archive, "by", "--prefix", "--identity", key)
+    assert ("by both" in listed, "by the new machine" in listed) == (True, True)

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import json
 import shutil
+import signal
 import subprocess
 import sys
 import urllib.error
@@ -13,6 +14,7 @@ import pytest
 
 from tests.integration.cluster import PATIENCE_SECONDS, Cluster, client_of, wait_until
 from tests.integration.test_zetcdctl import Control
+from tests.ports import free_ports
 from zetcd import __version__
 from zetcd.client import Client
 from zetcd.commands.status import usual_replies
@@ -208,3 +210,19 @@ def test_a_member_of_another_history_is_named_and_not_counted(cluster):
     wait_until(lambda: states(third) == wanted, "node2 knows the others as foreign")
     everybody = Control(cluster.endpoints)
     eventually(lambda: everybody.run("status"), lambda done: "different histories" in done.stdout)
+
+
+def test_a_member_that_is_unstarted_paused_or_killed_is_described_as_such(tmp_path):
+    with Cluster(tmp_path, size=1) as cluster:
+        node = cluster.nodes[0]
+        control, url = Control([node.endpoint]), f"tcp://localhost:{free_ports(1)[0]}"
+        control("member", "add", "new", "--learner", f"--peer-urls={url}")
+        refused = control.run("member", "remove", "new")
+        assert refused.returncode == 128
+        assert "has no name until it has started" in refused.stderr
+        assert url in refused.stderr
+        assert "removed" in control("member", "remove", "localhost")
+        node.process.send_signal(signal.SIGSTOP)
+        assert f"paused by a signal: resume process {node.process.pid}" in zetcd_status(node).stderr
+        node.kill()
+        assert "not running" in zetcd_status(node).stderr

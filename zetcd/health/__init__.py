@@ -24,6 +24,7 @@ Files
     `overview` is what the console shows beside the verdict: `timeline` keeps its last hour and finds the slow process,
     `events` says what happened, and `overview_text` writes it for people.
     `top` says who loads the cluster, from the gateways' `flows`, and `top_advice` which limit would fit.
+    `write_history` remembers who filled the store. `authorities` notices a certificate of another authority.
 
 Worked example
     >>> from zetcd.messages.cluster import Member
