@@ -34,7 +34,7 @@ MEMORY_DECODER: Final = msgspec.json.Decoder(ArchiveMemory)
 class OwnArchive(NamedTuple):
     """The progress of a member's own archiver."""
 
-    index: Index
+    archived: Index
     lag_seconds: float
 
 
@@ -62,9 +62,9 @@ def advanced(
         return ArchiveMemory(record)
     since = int(wall_seconds - own.lag_seconds)
     if not record.is_archived:
-        record = ArchiveRecord(record.changes + 1, own.index, since)
-    elif own.index > record.index:
-        record = ArchiveRecord(record.changes, own.index, since)
-    if own.index == memory.own_index and memory.waits_since:
+        record = ArchiveRecord(record.changes + 1, own.archived, since)
+    elif own.archived > record.index:
+        record = ArchiveRecord(record.changes, own.archived, since)
+    if own.archived == memory.own_index and memory.waits_since:
         since = memory.waits_since
-    return ArchiveMemory(record, own.index, since if own.lag_seconds else 0)
+    return ArchiveMemory(record, own.archived, since if own.lag_seconds else 0)
