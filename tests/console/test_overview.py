@@ -56,10 +56,31 @@ def test_page_and_command_say_the_same_in_every_golden_scenario(page, node):
         # This makes the page poll at once.
         page.evaluate("document.dispatchEvent(new Event('visibilitychange'))")
         summary, table, *findings = verdict_text(verdict).split("\n\n")
-        said = " ".join([summary, *findings])
+        said = " ".join([summary, *findings]).replace("`", "")
+        for command, title in (("top", "Top"), ("du", "Sizes"), ("status", "Overview")):
+            said = said.replace(f"  zetcdctl {command}", title)
         expect(page.locator(".verdict")).to_have_text(said, use_inner_text=True)
         states = [word for line in table.splitlines()[1:] for word in line.split()[2:4]]
         expect(cells).to_have_text(states)
+
+
+def test_an_alarm_shows_on_every_page_and_its_advice_links_to_pages(page, node):
+    full, healthy = (
+        Overview(time=NOW, verdict=assess(view_of(described(f"a leader {words}")), NOW))
+        for words in ("store=100 alarm=NOSPACE", "store=1")
+    )
+    overviews = [full]
+    open_with(page, node, overviews)
+    for title in ("Keys", "Sizes", "Watch", "Leases", "Top"):
+        page.locator("header").get_by_role("link", name=title).click()
+        expect(page).to_have_title(f"{title} · zetcd")
+        expect(page.locator(".alerts")).to_contain_text("NOSPACE")
+    page.get_by_role("link", name="See what to do").click()
+    page.locator(".verdict").get_by_role("link", name="Sizes").click()
+    expect(page.locator("h1")).to_have_text("Sizes")
+    overviews.append(healthy)
+    page.goto(url_of(node, "leases"))
+    expect(page.locator(".alerts")).to_be_empty()
 
 
 def test_a_standby_shows_its_role_and_lag(page, node):
@@ -183,6 +204,7 @@ def test_the_sentences_follow_members_that_are_killed_and_come_back(page, cluste
         page.goto(url_of(own, "keys?key=kept"))
         expect(page.locator(".value")).to_have_text("still here")
         expect(page.get_by_text("this member's copy, which may be old")).to_be_visible()
+        expect(page.locator(".alerts")).to_contain_text("Writes through node0 are stopped.")
         page.goto(url_of(own))
         expect(events).to_be_visible()
         own.kill()

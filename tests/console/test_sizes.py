@@ -37,6 +37,15 @@ def test_the_page_and_the_command_show_the_largest_children_first(page, node, cl
     assert [b64decode(each["key"]) for each in found["children"]] == [b"sized/many/000"]
 
 
+def test_progress_shows_before_the_first_answer(page, node):
+    page.add_init_script(
+        """const send = fetch;
+        fetch = (url, ...rest) => (url.endsWith("/sizes") ? new Promise(() => {}) : send(url, ...rest));"""
+    )
+    page.goto(url_of(node, "sizes"))
+    expect(page.get_by_role("progressbar")).to_be_visible()
+
+
 def test_a_search_finds_a_text_at_any_level_and_deleted_keys_on_request(page, node, client):
     put_all(client, [b"hay/%03d/needle" % number for number in range(120)] + [b"hay/straw"])
     client.delete(b"hay/007/needle")

@@ -14,6 +14,7 @@ Invariants
 Files
     ``main.js`` has the header and chooses the page: ``overview.js`` with ``charts.js``, ``keys.js`` with ``key.js``,
     ``sizes.js``, ``watch.js``, ``leases.js`` or ``top.js``. ``search.js`` searches for keys.
+    ``verdict.js`` shows problems in a banner, and turns advice into links.
     ``api.js`` makes calls, ``session.js`` logs in and knows the permissions.
     ``value.js`` shows a value, ``kubernetes.js`` decodes objects by ``kubernetes.json``, ``diff.js`` compares and
     merges lines, ``editor.js`` edits a value, ``change.js`` writes and undoes, and ``format.js`` writes numbers.

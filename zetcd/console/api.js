@@ -29,10 +29,10 @@ export class CallError extends Error {
 }
 
 /** Returns the response once its headers are there. */
-export async function post(path, body, { signal, needsLeader }) {
+export async function post(path, body, { signal, needsLeader, isAnonymous = false }) {
   const headers = { "Content-Type": "application/json" };
   // Authorization may belong to a proxy in front.
-  if (credentials.token) headers["Grpc-Metadata-Token"] = credentials.token;
+  if (credentials.token && !isAnonymous) headers["Grpc-Metadata-Token"] = credentials.token;
   if (needsLeader) headers["Grpc-Metadata-Hasleader"] = "true";
   const options = { method: "POST", headers, body: JSON.stringify(body), signal };
   const response = await fetch(`../v3/${path}`, options);
@@ -53,10 +53,14 @@ export const asCallError = (error) =>
   error instanceof CallError ? error : new CallError("the member does not answer", 14);
 
 /** Makes a call once. */
-export async function attempt(path, body, { signal = null, needsLeader = false, seconds = 15 } = {}) {
+export async function attempt(
+  path,
+  body,
+  { signal = null, needsLeader = false, isAnonymous = false, seconds = 15 } = {},
+) {
   const signals = [AbortSignal.timeout(seconds * 1000), signal].filter(Boolean);
   try {
-    const response = await post(path, body, { signal: AbortSignal.any(signals), needsLeader });
+    const response = await post(path, body, { signal: AbortSignal.any(signals), needsLeader, isAnonymous });
     return await response.json();
   } catch (error) {
     throw asCallError(error);

@@ -11,6 +11,7 @@ import { overviewPage } from "./overview.js";
 import { loadPermissions, session, setEditing, signIn, signOut } from "./session.js";
 import { sizesPage } from "./sizes.js";
 import { topPage } from "./top.js";
+import { verdictBanner } from "./verdict.js";
 import { watchPage } from "./watch.js";
 
 // A page takes the signal that it is left, and returns its element and `show(parameters)`.
@@ -73,7 +74,9 @@ function route() {
     document.title = `${title} · zetcd`;
     current = { name, controller, ...make(controller.signal) };
     fill(localCopy);
-    fill(document.querySelector("main"), notice, localCopy, current.element);
+    // Overview shows the whole verdict.
+    const banner = name && verdictBanner(controller.signal);
+    fill(document.querySelector("main"), banner, notice, localCopy, current.element);
     drawHeader();
   }
   current.show(parameters);

@@ -5,6 +5,7 @@ import { chart } from "./charts.js";
 import { button, command, h, patch, table } from "./dom.js";
 import { UNKNOWN, clock, duration, known, listed, milliseconds, number, rate, size, time } from "./format.js";
 import { expire, session, signIn } from "./session.js";
+import { TONES, stepView } from "./verdict.js";
 
 const POLL_MS = 5000;
 const SOON_MS = 1000;
@@ -12,7 +13,6 @@ const SOON_MS = 1000;
 const IDLE_MS = 30 * 60_000;
 const EVENTS_SHOWN = 8;
 const ARCHIVE_LATE_SECONDS = 60;
-const TONES = { healthy: "good", warning: "warn", "at-risk": "bad", unavailable: "bad", unknown: "warn" };
 const SEVERITIES = { critical: ["bad", "Critical"], warning: ["warn", "Warning"], note: ["soft", "Note"] };
 const ABSENT = ["missing", "foreign", "unstarted"];
 
@@ -42,7 +42,7 @@ function verdictView({ status, summary, findings }) {
 
 function findingView({ severity, text, steps }) {
   const [tone, word] = SEVERITIES[severity] ?? SEVERITIES.note;
-  const items = steps.map((step) => h("li", step.text, step.command && [" ", command(step.command)]));
+  const items = steps.map((step) => h("li", stepView(step)));
   return h("div.finding", h("p", h(`strong.${tone}`, `${word}:`), " ", text), items.length > 0 && h("ul", items));
 }
 
@@ -190,7 +190,8 @@ function archiveView(overview) {
   const archiving = reports.filter((each) => each.archive);
   const archives = [...new Set(archiving.map(idOf))].map((id) => archiving.filter((each) => idOf(each) === id));
   const none = `No archive is kept beside ${listed(reports.map((each) => each.name))}.`;
-  return section("Archive", archives.length ? archives.map(oneArchive) : h("p.soft", none, " See docs/backups.md."));
+  const hint = h("p.soft", none, " See ", command("zetcd manual backups"));
+  return section("Archive", archives.length ? archives.map(oneArchive) : hint);
 }
 
 function eventsView({ events: all }, view) {

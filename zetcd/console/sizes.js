@@ -115,7 +115,7 @@ export function sizesPage(left) {
     fill(age, "as of ", time(Math.floor(Date.now() / 1000)));
     fill(path, crumbs(place));
     fill(more, tools(place));
-    fill(body.element);
+    fill(body.element, h("progress", { "aria-label": "Progress" }), h("p.small.soft", "Adding up the sizes…"));
     // The link that led here is gone.
     if (!focused.isConnected) path.lastChild.focus();
     const report = (total, keysLeft) => {

@@ -2,9 +2,10 @@
 
 import { call, listen } from "./api.js";
 import { fromBase64 } from "./bytes.js";
-import { command, h, keyName, patch, table } from "./dom.js";
+import { h, keyName, patch, table } from "./dom.js";
 import { listed, number, rate, size } from "./format.js";
 import { explainer, session } from "./session.js";
+import { stepView } from "./verdict.js";
 
 const POLL_MS = 5000;
 // Polls would keep a token valid for ever.
@@ -29,7 +30,7 @@ const cells = (name, row, seconds) => [
   number(row.revisions_behind),
 ];
 
-function topView({ seconds, members, missing, total, users, addresses, prefixes, advice }) {
+function topView({ seconds, members, missing, total, users, addresses, prefixes, advice, load_advice: loadAdvice }) {
   const tables = Object.entries({ User: users, Address: addresses, Prefix: prefixes });
   const rowsOf = (rows) => rows.map((row) => cells(label(row), row, seconds));
   return [
@@ -41,8 +42,7 @@ function topView({ seconds, members, missing, total, users, addresses, prefixes,
     missing.map(({ text }) => h("p.banner.warn", text)),
     table("Total", ["Cluster", ...COLUMNS], 1, [cells("total", total, seconds)]),
     tables.map(([title, rows]) => rows.length > 0 && table(title, [title, ...COLUMNS], 1, rowsOf(rows))),
-    h("p", advice.text),
-    advice.command && h("p", command(advice.command)),
+    [loadAdvice, advice].map((step) => step && h("p", stepView(step))),
   ];
 }
 
