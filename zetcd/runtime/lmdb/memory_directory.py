@@ -15,7 +15,7 @@ import shutil
 import tempfile
 import time
 from collections.abc import Iterator, Sequence
-from contextlib import contextmanager, suppress
+from contextlib import ExitStack, contextmanager, suppress
 from dataclasses import replace
 from pathlib import Path
 from typing import Final
@@ -43,18 +43,16 @@ def with_memory_directory(config: Config) -> Iterator[Config]:
         OSError: a store had to leave a tmpfs that is no longer used, and the disk failed.
     """
     base, disk = _base_of(config), Path(config.disk_store_dir())
-    left = Places.left_by_kill(disk, Path(config.wal_dir))
-    if left is not None and left.memory_dir.parent != base:
-        left.save()
-        shutil.rmtree(left.memory_dir, ignore_errors=True)
-        left = None
-    bases = default_bases() if base is None else list(dict.fromkeys((base, *default_bases())))
-    remove_orphans(bases, abandoned=disk if left is None else None)
-    if base is None:
-        yield config
-        return
-    directory = left.memory_dir if left else Path(tempfile.mkdtemp(prefix=_PREFIX, dir=base))
-    with _locked(directory, fcntl.LOCK_EX):
+    with ExitStack() as locks:
+        directory = _take_over(config, base, locks)
+        bases = default_bases() if base is None else list(dict.fromkeys((base, *default_bases())))
+        remove_orphans(bases, abandoned=disk)
+        if base is None:
+            yield config
+            return
+        if directory is None:
+            directory = Path(tempfile.mkdtemp(prefix=_PREFIX, dir=base))
+            locks.enter_context(_locked(directory, fcntl.LOCK_EX))
         (directory / _OWNER_NAME).unlink(missing_ok=True)
         (directory / _OWNER_NAME).symlink_to(disk)
         try:
@@ -62,6 +60,23 @@ def with_memory_directory(config: Config) -> Iterator[Config]:
         finally:
             if not Places(directory, disk, Path(config.wal_dir)).is_in_memory():
                 shutil.rmtree(directory, ignore_errors=True)
+
+
+def _take_over(config: Config, base: Path | None, locks: ExitStack) -> Path | None:
+    """Lock and return the directory in ``base`` where a kill has left the store; save a store that is elsewhere."""
+    left = Places.left_by_kill(Path(config.disk_store_dir()), Path(config.wal_dir))
+    if left is None:
+        return None
+    with suppress(FileNotFoundError):
+        locks.enter_context(_locked(left.memory_dir, fcntl.LOCK_EX))
+    if not left.is_in_memory():
+        # A member in another container, which cannot see this data directory, has just taken it for an orphan.
+        return None
+    if left.memory_dir.parent == base:
+        return left.memory_dir
+    left.save()
+    shutil.rmtree(left.memory_dir, ignore_errors=True)
+    return None
 
 
 def save_store(config: Config) -> None:

@@ -18,11 +18,10 @@ import structlog
 
 from zetcd.config import Config
 from zetcd.errors import DiskFailed
-from zetcd.runtime.files.disk_errors import described
 from zetcd.runtime.files.runtime_directory import make_private_directory
 from zetcd.runtime.lmdb import trust as lmdb_trust
 from zetcd.runtime.lmdb.memory_budget import Budget, budget_of, reserve_bytes
-from zetcd.runtime.lmdb.places import TABLES_NAME, Places, reserve_lock
+from zetcd.runtime.lmdb.places import TABLES_NAME, Places, remove, reserve_lock
 from zetcd.runtime.lmdb.saved_file import CHECKSUM_NAME
 from zetcd.runtime.processes.memory import Memory
 
@@ -140,7 +139,7 @@ class MemoryPlacement(Placement):
         places = self.places
         make_private_directory(places.memory_dir, "apply.store-location")
         for left in places.memory_dir.glob("db.*"):
-            shutil.rmtree(left)
+            remove(left)
         self._drop_untied()
         home = places.home()
         is_usable = lmdb_trust.is_usable(home, lmdb_trust.witness(home))
@@ -153,7 +152,9 @@ class MemoryPlacement(Placement):
             places.save()
         elif home == places.disk and fits:
             self._load(is_usable=is_usable)
-        if not places.is_in_memory():
+        if places.is_in_memory():
+            places.clear_disk()
+        else:
             (places.disk / CHECKSUM_NAME).unlink(missing_ok=True)
             if not is_usable:
                 places.clear_memory()
@@ -167,8 +168,6 @@ class MemoryPlacement(Placement):
                 raise
             structlog.get_logger().warning("the store stays on the disk", reason=str(error))
             self._drop_untied()
-        else:
-            self.places.clear_disk()
 
     def _drop_untied(self) -> None:
         if self.places.is_in_memory() and not self.places.is_tied():
@@ -179,6 +178,8 @@ class MemoryPlacement(Placement):
         if not self.places.is_tied():
             raise DiskFailed(f"{self._disk} was removed or replaced while the member ran")
         self.places.save()
+        # Before the next wait for the disk, or the supervisor would take the store for removed.
+        self.places.link_to_disk()
         (self._disk / CHECKSUM_NAME).unlink(missing_ok=True)
         if not lmdb_trust.is_distrusted(self._disk):
             lmdb_trust.open_directory(self._disk, lmdb_trust.witness(self._disk))
@@ -189,28 +190,22 @@ class MemoryPlacement(Placement):
         return self._copy if self.admits_copy(copy_bytes) else on_disk
 
     def exchange(self, copy: Path) -> Path | None:
-        """See `Placement.exchange`.
-
-        Raises:
-            DiskFailed: it failed halfway, so this process must not use the store again.
-        """
+        """See `Placement.exchange`."""
         places = self.places
-        leaves_disk = copy == self._copy and not places.is_in_memory()
-        if leaves_disk:
-            places.tie()
-        try:
-            if copy == self._copy:
-                places.put_in_memory(copy)
-                return self._set_file_aside() if leaves_disk else None
-            if not places.is_in_memory():
-                # No reader may pair the old lock file with the new file.
-                places.clear_memory()
-            self._disk.mkdir(mode=0o700, exist_ok=True)
+        if copy == self._copy:
+            leaves_disk = not places.is_in_memory()
+            if leaves_disk:
+                places.tie()
+            places.put_in_memory(copy)
+            return self._set_file_aside() if leaves_disk else None
+        if places.is_in_memory():
+            # The disk may take long, and the store in memory serves until then.
             old = super().exchange(copy)
             places.clear_memory()
-        except OSError as error:
-            raise DiskFailed(described(error)) from error
-        return old
+            return old
+        # No reader may pair the old lock file with the new file.
+        with places.replacing():
+            return super().exchange(copy)
 
     def _set_file_aside(self) -> Path:
         old = self._named(_OLD_INFIX)

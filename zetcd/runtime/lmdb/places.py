@@ -19,7 +19,8 @@ from __future__ import annotations
 
 import os
 import shutil
-from contextlib import suppress
+from collections.abc import Iterator
+from contextlib import contextmanager, suppress
 from pathlib import Path
 from typing import Final, NamedTuple
 
@@ -30,7 +31,7 @@ from zetcd.errors import WalCorruption
 from zetcd.runtime.files.durable import OSFileSystem
 from zetcd.runtime.files.history_file import read_history
 from zetcd.runtime.lmdb import trust as lmdb_trust
-from zetcd.runtime.lmdb.saved_file import CHECKSUM_NAME, load_file, save_file
+from zetcd.runtime.lmdb.saved_file import CHECKSUM_NAME, DRAFT_NAME, load_file, save_file
 
 TABLES_NAME: Final = "data.mdb"
 _LOCK_NAME: Final = "lock.mdb"
@@ -45,7 +46,7 @@ class _Tie(msgspec.Struct, frozen=True):
     identity: str
     #: A disk that was mounted again may have been rolled back.
     mount: str
-    #: An earlier release forces a new cluster without a look at the store in memory.
+    #: An earlier release forces a new cluster without reading the store in memory.
     fork_index: int
 
 
@@ -166,28 +167,33 @@ class Places(NamedTuple):
 
     def put_in_memory(self, directory: Path) -> None:
         """Rename a directory on the tmpfs to the one that processes open."""
-        old = self._take_away()
-        directory.rename(self.memory)
-        shutil.rmtree(old, ignore_errors=True)
+        with self.replacing():
+            directory.rename(self.memory)
 
     def clear_memory(self) -> None:
         """Remove the store in memory, or the link to the disk; readers keep what they have open."""
-        shutil.rmtree(self._take_away(), ignore_errors=True)
+        with self.replacing():
+            pass
+
+    @contextmanager
+    def replacing(self) -> Iterator[None]:
+        """Hide the directory that processes open; remove it if the block succeeds, and else put it back."""
+        old = self.memory_dir / "db.old"
+        remove(old)
+        with suppress(FileNotFoundError):
+            self.memory.rename(old)
+        try:
+            yield
+        except OSError:
+            old.rename(self.memory)
+            raise
+        remove(old)
 
     def clear_disk(self) -> None:
         """Remove what the store has left on the disk."""
-        for name in (TABLES_NAME, f"{TABLES_NAME}.partial", CHECKSUM_NAME, _LOCK_NAME):
+        for name in (TABLES_NAME, f"{TABLES_NAME}.partial", DRAFT_NAME, CHECKSUM_NAME, _LOCK_NAME):
             with suppress(OSError):
                 (self.disk / name).unlink()
-
-    def _take_away(self) -> Path:
-        old = self.memory_dir / "db.old"
-        shutil.rmtree(old, ignore_errors=True)
-        if self.memory.is_symlink():
-            self.memory.unlink()
-        elif self.memory.exists():
-            self.memory.rename(old)
-        return old
 
     def _draft(self) -> Path:
         draft = self.memory_dir / "db.new"
@@ -200,6 +206,13 @@ def home_of(config: Config) -> Path:
     """Return the directory with the file and the marker of a running member's store."""
     places = Places.of(config)
     return Path(config.disk_store_dir()) if places is None else places.home()
+
+
+def remove(path: Path) -> None:
+    """Remove a directory or a link to one, if it is there."""
+    if path.is_symlink():
+        path.unlink()
+    shutil.rmtree(path, ignore_errors=True)
 
 
 def reserve_lock(directory: Path) -> None:

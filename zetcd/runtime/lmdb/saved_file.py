@@ -19,6 +19,7 @@ from zetcd.runtime.files.durable import OSFileSystem
 from zetcd.runtime.lmdb.failures import damage
 
 CHECKSUM_NAME: Final = "checksum"
+DRAFT_NAME: Final = "data.mdb.saving"
 _CHUNK_BYTES: Final = 256 * 1024
 #: Unsynced pages count against a memory limit, so a copy syncs after this many bytes.
 _UNSYNCED_BYTES_MAX: Final = 64 * 1024 * 1024
@@ -38,7 +39,7 @@ def save_file(source: Path, target: Path) -> None:
     Raises:
         OSError: the disk failed; ``target`` is as it was, or whole.
     """
-    draft = target.with_name(f"{target.name}.saving")
+    draft = target.with_name(DRAFT_NAME)
     try:
         checksum = _described(draft, _copy(source, draft))
         with _created(target.with_name(CHECKSUM_NAME)) as file:

@@ -255,7 +255,7 @@ def mount_of(path: Path) -> str:
     What was written in between, and never synced, is lost all the same.
     """
     if is_tmpfs(path):
-        # Its files do not outlive it, and a restarted container mounts the same one anew.
+        # Its files do not outlive it, and a restarted container mounts the same one again.
         return f"tmpfs-{os.statvfs(path).f_fsid}"
     return _file_system(path) or _unique_mount(path) or f"unknown-{os.urandom(8).hex()}"
 

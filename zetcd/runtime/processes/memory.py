@@ -27,7 +27,7 @@ _LIMIT_MAX: Final = 1 << 60
 
 
 class Memory:
-    """The limits that apply to this process. They are read anew each time, since a pod can be resized."""
+    """The limits that apply to this process. They are read each time, since a pod can be resized."""
 
     def __init__(self, cgroups: Path = Path("/sys/fs/cgroup"), proc: Path = Path("/proc")) -> None:
         """Find the cgroup of this process and those above it; a container sees its own as the root."""

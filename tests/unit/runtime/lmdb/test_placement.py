@@ -202,6 +202,17 @@ def test_defragmentations_move_a_store_between_all_places(killed: Config, base: 
     assert has_row(killed)
 
 
+def test_a_failed_exchange_on_the_disk_keeps_the_store_and_its_lock_file(killed: Config) -> None:
+    config = located(killed, "disk")
+    with with_memory_directory(config) as running, opened(running) as store:
+        lock = Path(running.store_dir(), "lock.mdb")
+        before = lock.stat().st_ino
+        with pytest.raises(FileNotFoundError):
+            store.placement.exchange(store.placement.copy_directory(0))
+        assert lock.stat().st_ino == before
+    assert has_row(config)
+
+
 def test_a_path_must_be_on_a_tmpfs(killed: Config) -> None:
     with pytest.raises(ConfigError, match=r"apply\.store-location.*tmpfs"):
         has_row(located(killed, "/usr"))
