@@ -20,7 +20,7 @@ class PermissionType(IntEnum):
 
 
 class Permission(Message, frozen=True):
-    """Allows to read or write one key or a range, as in a `RangeRequest`."""
+    """Allows reading or writing one key or a range, which is given as in a `RangeRequest`."""
 
     type: PermissionType
     key: bytes
@@ -31,11 +31,11 @@ class User(ConfidentialMessage, frozen=True):
     """A user as it is stored."""
 
     name: str
-    #: Secret: bcrypt's hash; empty = no password fits.
+    #: Secret: the bcrypt hash. If it is empty, no password matches.
     password_hash: bytes = b""
     #: Names, sorted.
     roles: tuple[str, ...] = ()
-    #: Logs in by certificate only.
+    #: The user can log in only with a certificate.
     no_password: bool = False
     #: Auth revision at which the user was made or the password was last changed: older credentials are void.
     since: int = 0
@@ -50,19 +50,19 @@ class Role(Message, frozen=True):
 
 
 class AuthState(ConfidentialMessage, frozen=True):
-    """What is stored beside users and roles."""
+    """The authentication state that is stored in addition to users and roles."""
 
     is_enabled: bool = False
-    #: Raised by each successful change; the store's own revision is not.
+    #: The auth revision. Each successful change raises it, but does not raise the store's revision.
     revision: int = 1
     #: Secret: signs tokens; empty while authentication is off.
     token_key: bytes = b""
 
 
 class Caller(Message, frozen=True):
-    """On whose behalf a request is made, as the gateway that took it found out."""
+    """The user who makes a request, as identified by the gateway that received it."""
 
-    #: Empty = nobody has logged in.
+    #: The user's name; empty if nobody has logged in.
     user: str = ""
     #: The auth revision at which the token was issued or the certificate was verified.
     auth_revision: int = 0
@@ -115,7 +115,7 @@ class AuthenticateResponse(ConfidentialMessage, frozen=True, tag=103):
     """Answers `AuthenticateRequest`."""
 
     header: ResponseHeader
-    #: Secret: goes with each request from now on.
+    #: Secret: the token to send with each later request.
     token: str = ""
 
 
@@ -180,7 +180,7 @@ class UserChangePasswordRequest(ConfidentialMessage, frozen=True, tag=52):
     name: str
     #: Secret: replaced by its hash before anything is proposed.
     password: str = ""
-    #: Secret: counts if ``password`` is empty.
+    #: Secret: used only if ``password`` is empty.
     password_hash: bytes = b""
 
 
@@ -269,7 +269,7 @@ class RoleGrantPermissionRequest(Message, frozen=True, tag=29):
     """Gives a permission to a role; one for the same range is replaced."""
 
     name: str
-    #: None: refused, as etcd refuses it.
+    #: The permission to grant. As in etcd, a request without one is refused.
     permission: Permission | None = None
 
 
@@ -293,7 +293,7 @@ class RoleRevokePermissionResponse(Message, frozen=True, tag=119):
     header: ResponseHeader
 
 
-#: What goes through the log.
+#: Auth requests that go through the log.
 AuthChange = (
     AuthEnableRequest
     | AuthDisableRequest
@@ -308,7 +308,7 @@ AuthChange = (
     | RoleRevokePermissionRequest
 )
 
-#: What is answered from the store of the member that was asked.
+#: Auth requests that the serving member answers from its own store.
 AuthQuestion = (
     AuthStatusRequest
     | AuthenticateRequest

@@ -1,4 +1,4 @@
-"""The shape every message shares; must never know a particular message.
+"""The base classes of all messages. This module must not depend on any particular message.
 
 A message is a frozen ``msgspec`` struct encoded as a MessagePack array ``[tag, field, field, ...]``.
 Decoding *is* validation: a decoder is built for one union of structs and refuses everything else.
@@ -17,7 +17,7 @@ import msgspec
 SECRET_FIELDS: Final = frozenset(
     {"fence_secret", "password", "password_hash", "token", "token_key"}
 )
-#: What is shown instead.
+#: The text that is shown in place of a secret.
 HIDDEN: Final = "<hidden>"
 
 
@@ -30,7 +30,7 @@ class Message(msgspec.Struct, frozen=True, array_like=True, gc=False):
 
 
 class ConfidentialMessage(Message, frozen=True):
-    """Base of messages that have `SECRET_FIELDS`: as text, as in a traceback, they hide them."""
+    """Base of messages that have `SECRET_FIELDS`. Their repr hides those fields, for example in tracebacks."""
 
     def __repr__(self) -> str:
         shown = (

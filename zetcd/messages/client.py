@@ -90,7 +90,7 @@ from zetcd.scalars import NodeID
 
 #: First byte of every frame: "Z".
 MAGIC: Final = 0x5A
-#: Changes only when old and new cannot talk to each other.
+#: The major protocol version. It changes only when old and new versions cannot talk to each other.
 MAJOR: Final = 1
 _HEADER: Final = struct.Struct(">BBBBQI")
 #: Bytes of the frame header.
@@ -128,7 +128,7 @@ class FrameType(IntEnum):
     WATCH = 8
     #: client → server: body `WatchCredit`.
     CREDIT = 9
-    #: Either way, at least every ping interval of silence; no body.
+    #: Sent by either side after a ping interval of silence at the latest; no body.
     PING = 10
     #: Answers PING, echoing its request id; no body.
     PONG = 11
@@ -157,7 +157,7 @@ def unpack_header(frame: bytes | memoryview) -> FrameHeader:
     """Return the header of ``frame``.
 
     Raises:
-        ValueError: the frame is too short, or its magic or major version is another one's.
+        ValueError: the frame is too short, or its magic or major version is wrong.
     """
     if len(frame) < HEADER_BYTES:
         message = f"frame has {len(frame)} bytes, its header alone needs {HEADER_BYTES}"
@@ -185,7 +185,7 @@ class ClientHello(ConfidentialMessage, frozen=True, tag=120):
 
 
 class Welcome(ConfidentialMessage, frozen=True, tag=121):
-    """Accepts a session and states the limits the client must keep."""
+    """Accepts a session and states the limits that the client must respect."""
 
     minor: int
     features: tuple[str, ...]

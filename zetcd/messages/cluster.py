@@ -48,14 +48,14 @@ class MemberAddResponse(Message, frozen=True, tag=104):
     """Answers `MemberAddRequest` once the change is applied here."""
 
     header: ResponseHeader
-    #: The new one.
+    #: The new member.
     member: Member
-    #: All of them, sorted by id.
+    #: All members, sorted by id.
     members: tuple[Member, ...] = ()
 
 
 class MemberRemoveRequest(Message, frozen=True, tag=41):
-    """Removes a member for good: its id never comes back."""
+    """Removes a member permanently. Its id is never reused."""
 
     id: NodeID
 
@@ -68,7 +68,7 @@ class MemberRemoveResponse(Message, frozen=True, tag=105):
 
 
 class MemberUpdateRequest(Message, frozen=True, tag=42):
-    """Tells the cluster where a member is reached from now on."""
+    """Changes the peer URLs of a member."""
 
     id: NodeID
     peer_urls: tuple[str, ...]
@@ -82,7 +82,7 @@ class MemberUpdateResponse(Message, frozen=True, tag=106):
 
 
 class MemberPromoteRequest(Message, frozen=True, tag=43):
-    """Makes a voter of a learner that has caught up with the leader."""
+    """Promotes a learner that has caught up with the leader to a voter."""
 
     id: NodeID
 
@@ -180,9 +180,9 @@ class AlarmAction(IntEnum):
 
 
 class AlarmMember(Message, frozen=True):
-    """An alarm that is on; stored by apply."""
+    """An active alarm; stored by apply."""
 
-    #: 0 = it is not known which member.
+    #: The affected member; 0 if unknown.
     member_id: NodeID
     alarm: AlarmType
 
@@ -191,14 +191,14 @@ class AlarmRequest(Message, frozen=True, tag=35):
     """Lists alarms, or turns one on or off for every member; etcd reference Maintenance.Alarm."""
 
     action: AlarmAction = AlarmAction.GET
-    #: Not looked at by GET.
+    #: The affected member; GET ignores it.
     member_id: NodeID = 0
-    #: GET: NONE lists all.
+    #: The type of alarm. With GET, NONE lists all types.
     alarm: AlarmType = AlarmType.NONE
 
 
 class AlarmResponse(Message, frozen=True, tag=98):
-    """Answers `AlarmRequest`: the alarms asked for, or the one that was changed, if it was."""
+    """Answers `AlarmRequest` with the requested alarms, or with the alarm that changed, if any."""
 
     header: ResponseHeader
     #: Sorted by alarm, then member.
@@ -245,7 +245,7 @@ class DowngradeAction(IntEnum):
 
 
 class DowngradeRequest(Message, frozen=True, tag=44):
-    """Prepares the way back to the previous release, or ends that."""
+    """Validates, enables or cancels a downgrade to the previous release."""
 
     action: DowngradeAction = DowngradeAction.VALIDATE
     #: The previous release of zetcd, such as "0.3"; CANCEL needs none.
@@ -256,12 +256,12 @@ class DowngradeResponse(Message, frozen=True, tag=108):
     """Answers `DowngradeRequest`; the verdict says when the members are ready."""
 
     header: ResponseHeader
-    #: The members prepare, or have prepared, the way back.
+    #: The members are preparing the downgrade, or have prepared it.
     is_enabled: bool = False
 
 
 class ClusterVersionRequest(Message, frozen=True, tag=45):
-    """Sets the `ClusterVersion`; internal. Releases before 0.4.0 stop at it."""
+    """Sets the `ClusterVersion`; internal. Releases before 0.4.0 stop when they reach this request."""
 
     log_version: int
     is_downgrade: bool = False
@@ -270,7 +270,7 @@ class ClusterVersionRequest(Message, frozen=True, tag=45):
 
 
 class ClusterVersion(Message, frozen=True, tag=198):
-    """Whose formats the members write. Also raft → wal, on `Hello` and after every change."""
+    """The version whose formats the members write. Also sent raft → wal, on `Hello` and after every change."""
 
     #: A value of `zetcd.version.LOG_VERSION`; 0 = the cluster has no version yet, and writes what 0.3.0 reads.
     log_version: int = 0
@@ -290,5 +290,5 @@ class PublishRequest(Message, frozen=True, tag=34):
     log_version: int = 0
     #: The member does not know every member's version, and asks the others to publish themselves again.
     is_asking: bool = False
-    #: Ids of the keys that it has for what is encrypted on disks, ascending.
+    #: Ids of the member's keys for encryption at rest, ascending.
     encryption_keys: tuple[int, ...] = ()

@@ -1,4 +1,4 @@
-"""What is said about damaged files and their repair (`zetcd.supervision.repair_policy`)."""
+"""Messages about damaged files and their repair (`zetcd.supervision.repair_policy`)."""
 
 from __future__ import annotations
 
@@ -32,7 +32,7 @@ class DamageFound(Message, frozen=True, tag=169):
 class Repairing(Message, frozen=True, tag=161):
     """supervisor → raft, gateways: whether this member must leave leading and serving to the others."""
 
-    #: What is being repaired; None = nothing is, or there are no others.
+    #: The part that is being repaired; None if there is no repair, or no other member to take over.
     part: Part | None
 
 

@@ -1,4 +1,4 @@
-"""What members say to each other to compare their running digests (`zetcd.divergence`)."""
+"""Messages with which members compare their running digests (`zetcd.divergence`)."""
 
 from __future__ import annotations
 
@@ -9,7 +9,7 @@ from zetcd.scalars import Index, NodeID, RequestID
 class DigestQuery(Message, frozen=True, tag=167):
     """snapshot of the leader → raft → raft of ``to`` (peer link) → its apply: what was your digest at ``index``?
 
-    The answer is a `HashAnswer`; COMPACTED means that the member does not know. Lost: repeated.
+    The answer is a `HashAnswer`; COMPACTED means that the member does not know the digest. A lost query is repeated.
     """
 
     sender: NodeID
@@ -21,7 +21,8 @@ class DigestQuery(Message, frozen=True, tag=167):
 class DigestResult(Message, frozen=True, tag=168):
     """snapshot of the leader → raft → raft of ``to`` (peer link) → its snapshot: what came of a comparison.
 
-    Every member gets it, because any of them may lead the next one. Lost: the next comparison finds the same.
+    Every member receives the result, because any of them may lead the next comparison. If the message is lost, that
+    comparison reaches the same result.
     """
 
     sender: NodeID

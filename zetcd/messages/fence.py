@@ -9,7 +9,7 @@ from zetcd.messages.base import ConfidentialMessage, Message
 from zetcd.messages.kv import ResponseHeader
 from zetcd.scalars import RequestID, Revision
 
-#: What an entry says of a write: session, index, request id (`zetcd.apply.fences`). All zeros: it cannot be fenced.
+#: A write's id in an entry: session, index, request id (`zetcd.apply.fences`). All zeros if it cannot be fenced.
 WRITE_ID: Final = struct.Struct(">QQQ")
 WRITE_ID_BYTES: Final = WRITE_ID.size
 
@@ -20,7 +20,7 @@ class FenceRequest(ConfidentialMessage, frozen=True, tag=18):
     #: The secret from the WELCOME of the session that sent the writes.
     fence_secret: bytes
     last_id: RequestID
-    #: Not 0: asks which writes from this id to ``last_id`` were executed.
+    #: If this is not 0, the response says which writes from this id to ``last_id`` were executed.
     first_id: RequestID = 0
     #: A revision that the session had received before it sent ``first_id``; 0 = none.
     revision: Revision = 0

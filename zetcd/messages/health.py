@@ -20,7 +20,7 @@ class WriteFailure(Message, frozen=True):
 
 
 class ArchiveCondition(Message, frozen=True):
-    """How the continuous backup of one member is; all 0 = it is current."""
+    """The state of one member's continuous backup. All fields are 0 while the backup is current."""
 
     #: How long a change has waited to be archived, if that is too long.
     behind_seconds: int = 0
@@ -50,14 +50,14 @@ class ReplicatorReport(Message, frozen=True):
 
     #: The longest time that a change at the source may have waited to reach this member.
     lag_ms: int = 0
-    #: A `zetcd.health.standby.Obstacle`; empty = it follows, or is ready to.
+    #: A `zetcd.health.standby.Obstacle`; empty if the replicator follows the source, or is ready to.
     obstacle: str = ""
     #: A human-readable explanation. The verdict is public, so this names no key, user or path.
     detail: str = ""
 
 
 class StandbyCondition(Message, frozen=True):
-    """How a member of a standby is."""
+    """The state of one member of a standby."""
 
     #: ``open``, or during a cutover ``held`` or ``abandoned``.
     phase: str
@@ -65,7 +65,7 @@ class StandbyCondition(Message, frozen=True):
 
 
 class Service(Message, frozen=True):
-    """What runs a member; without a unit and a directory, that is not known."""
+    """The service that runs a member. It is unknown if both the unit and the directory are empty."""
 
     #: The member's systemd unit.
     unit: str = "zetcd"
@@ -77,7 +77,7 @@ class Service(Message, frozen=True):
 class StoreSpace(Message, frozen=True):
     """What fills a member's store, and how fast. It names no key: anybody may read a verdict."""
 
-    #: The part of the store that live keys take. None = not measured: there is much room.
+    #: Bytes of the store that live keys occupy; None if not measured, because there is plenty of space.
     live_bytes: int | None = None
     #: When the quota will be reached, and the growth that leads there. None = not within hours.
     full_seconds: int | None = None
@@ -94,7 +94,7 @@ class StoreSpace(Message, frozen=True):
 class NodeCondition(Message, frozen=True, tag=253):
     """supervisor → raft, when it changes: what the other actors have reported about this node."""
 
-    #: The alarms that are on, as far as this member has applied the log.
+    #: The active alarms at this member's applied index.
     alarms: tuple[AlarmMember, ...] = ()
     #: Bytes of the store that count towards the quota.
     store_bytes: int = 0
@@ -117,7 +117,7 @@ class NodeCondition(Message, frozen=True, tag=253):
     #: A `zetcd.health.overview.MemberDetails` as JSON, while another member wants it.
     details: bytes = b""
     write_failures: tuple[WriteFailure, ...] = ()
-    #: None = it keeps its log for no archive.
+    #: The state of the backup; None if the member does not keep its log for an archive.
     archive: ArchiveCondition | None = None
     service: Service = Service()
     space: StoreSpace = StoreSpace()
@@ -127,7 +127,7 @@ class NodeCondition(Message, frozen=True, tag=253):
     traffic: bytes = b""
     #: When all members were last compared and found equal, in seconds since 1970; 0 = it does not know.
     compared_time: int = 0
-    #: None = it is no standby.
+    #: The state of the standby; None if the member is not part of one.
     standby: StandbyCondition | None = None
     repair: RepairCondition = RepairCondition()
     archive_record: ArchiveRecord = ArchiveRecord()
@@ -151,13 +151,13 @@ class Follower(Message, frozen=True):
 
     id: NodeID
     is_learner: bool = False
-    #: The leader has heard it within an election timeout.
+    #: The leader has heard from the follower within an election timeout.
     is_heard: bool = True
     #: The follower's log is new and has no vote yet.
     is_recovering: bool = False
     #: The follower's disk and apply actor keep up.
     is_fit: bool = True
-    #: Committed entries that it has not acknowledged.
+    #: Committed entries that the follower has not acknowledged.
     lag: int = 0
     #: The follower lacks entries that were committed some seconds ago.
     is_behind: bool = False
@@ -171,7 +171,7 @@ class MemberReport(Message, frozen=True):
     #: Version of zetcd.
     version: str
     term: Term = 0
-    #: 0 = it knows none.
+    #: The leader's id; 0 if the member knows of no leader.
     leader: NodeID = 0
     applied: Index = 0
     #: The member's log is new and has no vote yet.
@@ -179,20 +179,20 @@ class MemberReport(Message, frozen=True):
     #: The member's disk and apply actor keep up.
     is_fit: bool = True
     condition: NodeCondition = NodeCondition()
-    #: Leaders that it has seen elected in the last 15 minutes.
+    #: Number of leaders that the member has seen elected in the last 15 minutes.
     elections: int = 0
     #: Every other member; only a leader reports them.
     followers: tuple[Follower, ...] = ()
     #: How long entries have waited without any being committed; only a leader reports it.
     stalled_seconds: int = 0
-    #: Id of its history; 0 = that has none yet.
+    #: Id of the member's history; 0 if the history has no id yet.
     history: int = 0
-    #: The members of other histories that it has heard lately, each with a description of that history.
+    #: Members of other histories that were heard from recently, each with a description of its history.
     foreign: tuple[tuple[NodeID, str], ...] = ()
-    #: Both as in `LeaderInfo`.
+    #: See the fields of the same names in `LeaderInfo`.
     serves_from: Index | None = 0
     contradiction: str = ""
-    #: None = it knows of no downgrade.
+    #: Progress of the downgrade; None if the member knows of none.
     downgrade: DowngradeProgress | None = None
     #: The member's store is too far behind the cluster to serve clients (`zetcd.health.aside`).
     is_lagging: bool = False
@@ -211,5 +211,5 @@ class ClusterView(Message, frozen=True, tag=254):
     reached: tuple[NodeID, ...] = ()
     #: The version that each member was last known to run.
     versions: tuple[tuple[NodeID, str], ...] = ()
-    #: Members whose last report said that they give up at the next damage.
+    #: Members whose last report said that they will give up if they find damage again.
     at_damage_limit: tuple[NodeID, ...] = ()

@@ -1,4 +1,4 @@
-"""What the actors of one node say to each other, apart from raft's storage messages.
+"""Messages between the actors of one node, apart from raft's storage messages.
 
 Each of these travels in an envelope (`zetcd.runtime.mailbox`) that carries the sender's role, instance
 and incarnation and the receiver's incarnation, so that nothing meant for, or sent by, a dead
@@ -79,8 +79,8 @@ class Role(IntEnum):
 class Hello(Message, frozen=True, tag=170):
     """Any actor → each neighbour, when it starts or learns of the neighbour's new incarnation.
 
-    The envelope says who. Receiving one with a new incarnation means: whatever I sent before is lost;
-    start the resync of this pair.
+    The envelope identifies the sender. A new incarnation has lost everything that was sent to its predecessor, so
+    the receiver starts to resync with it.
     """
 
 
@@ -138,7 +138,7 @@ class Defragmented(Message, frozen=True, tag=232):
     """apply → gateway: answers `Defragment`."""
 
     request_id: int
-    #: Why it was given up; empty = it is done.
+    #: Why defragmentation failed; empty if it succeeded.
     failure: str = ""
 
 
@@ -162,12 +162,12 @@ class SnapshotPart(Message, frozen=True, tag=234):
     #: Bytes of the whole file, the digest at its end included.
     total_bytes: int = 0
     blob: bytes = b""
-    #: Why there is none; empty = there is.
+    #: Why the part could not be read; empty on success.
     failure: str = ""
 
 
 class StoreReplaced(Message, frozen=True, tag=230):
-    """apply → whoever reads the store: it is in another file now, with the same content; reopen it."""
+    """apply → readers of the store: the same content is now in another file, which they must open."""
 
 
 class ApplyReached(Message, frozen=True, tag=176):
@@ -206,7 +206,7 @@ Proposal = (
 
 
 class Origin(Message, frozen=True):
-    """Who waits for the results of a batch; nobody, if that incarnation is gone."""
+    """The actor incarnation that waits for the results of a batch. Nobody waits if that incarnation is gone."""
 
     node_id: NodeID
     role: ActorRole
@@ -228,7 +228,7 @@ class Requirement(Message, frozen=True):
 class ProposalBatch(Message, frozen=True):
     """Data of a NORMAL log entry: the mutations that one gateway collected in one turn.
 
-    Executed one after the other, each atomic with its own revision; the batch is one LMDB transaction.
+    The requests run in order, each atomically and with its own revision. The batch is one LMDB transaction.
     """
 
     origin: Origin
@@ -243,11 +243,11 @@ class ProposalBatch(Message, frozen=True):
     #: The budget of each request of the caller at the same position; a single one is that of all requests.
     #: Empty = no budget. Filled in only if all members have version 3 of the log: earlier ones ignore it.
     budgets: tuple[Budget, ...] = ()
-    #: Set by releases after 0.3.0 if earlier ones cannot execute the batch. Those then stop and name it.
+    #: Set by releases after 0.3.0 if earlier ones cannot execute the batch. Those stop, and report this version.
     needs: Requirement | None = None
     #: The write id of each request (`zetcd.apply.fences`); empty if no request can be fenced.
     write_ids: bytes = b""
-    #: Executed after the requests, and answered behind them. Only if all members have version 3 of the log.
+    #: Fences, executed and answered after the requests. Set only if all members have log version 3.
     fences: tuple[Fence, ...] = ()
 
 
@@ -320,7 +320,7 @@ class LeaderInfo(Message, frozen=True, tag=181):
     is_recovering: bool = False
     #: The store must have this index before it is served; None = the log has not caught up, or raft starts.
     serves_from: Index | None = 0
-    #: Why the log must not be served at all; empty = it may.
+    #: Why the log must not be served at all; empty if it may be served.
     contradiction: str = ""
 
 
@@ -331,14 +331,14 @@ class TransferLeader(Message, frozen=True, tag=182):
 
 
 class RaftStatusRequest(Message, frozen=True, tag=183):
-    """anyone → raft."""
+    """any actor → raft: asks for a `RaftStatus`."""
 
     request_id: RequestID
     wants_view: bool = False
 
 
 class RaftStatus(Message, frozen=True, tag=184):
-    """raft → whoever asked."""
+    """raft → the actor that asked: answers `RaftStatusRequest`."""
 
     request_id: RequestID
     node_id: NodeID
@@ -361,7 +361,7 @@ class RaftStatus(Message, frozen=True, tag=184):
 class HashQuery(Message, frozen=True, tag=211):
     """snapshot of the leader → raft → raft of ``to`` (peer link) → its snapshot: hash your history.
 
-    Repeated until it is answered; the same round asked for again starts nothing new. Lost: repeated.
+    The query is repeated until it is answered, so it may be lost. A repetition starts no new work.
     """
 
     sender: NodeID
@@ -373,13 +373,13 @@ class HashQuery(Message, frozen=True, tag=211):
 
 
 class HashProgress(IntEnum):
-    """How far the answer to a `HashQuery` is."""
+    """The state of the work on a `HashQuery`."""
 
     WORKING = 0
-    #: The revision is not there yet.
+    #: The member has not reached the revision yet.
     BEHIND = 1
     DONE = 2
-    #: The revision is not there any more.
+    #: The revision has been compacted.
     COMPACTED = 3
 
 
@@ -397,7 +397,7 @@ class HashAnswer(Message, frozen=True, tag=212):
     #: Hash of all users and roles, and the auth revision at which it was computed; 0 = the member knows none.
     users_hash: int = 0
     users_revision: int = 0
-    #: ``hash`` is a digest, of a store that came as a snapshot and that no comparison has confirmed since.
+    #: ``hash`` is the digest of a store that arrived as a snapshot, and that no comparison has confirmed since.
     is_copy: bool = False
 
 
@@ -407,7 +407,7 @@ class MemberVersion(Message, frozen=True):
     id: NodeID
     #: The member's `zetcd.version.LOG_VERSION`.
     log_version: int
-    #: Such as "0.3.0". If the member has not named it: the first release with that log version, or empty.
+    #: The release, such as "0.3.0". If it was not reported: the first release with that log version, or empty.
     release: str
 
 
@@ -425,25 +425,25 @@ class MemberTable(Message, frozen=True, tag=209):
     members: tuple[Member, ...]
     #: Removed members, as they were at their removal. Their ids are never reused.
     removed: tuple[Member, ...] = ()
-    #: Members whose version would end at a change of users or roles, or at a put with a time to live: none may be
-    #: proposed.
+    #: Members whose release would stop at a change of users or roles, or at a put with a time to live. While there
+    #: are any, such requests must not be proposed.
     without_users: tuple[NodeID, ...] = ()
     #: Id of the key that encrypts proposals; none = they are unencrypted.
     encryption_keys: tuple[int, ...] = ()
     #: Members before `zetcd.version.LOG_VERSION_LIMITS`; includes ``without_users``.
     outdated: tuple[NodeID, ...] = ()
-    #: Why no write may be proposed: it could not be encrypted. Empty: they may.
+    #: Why writes cannot be encrypted, and so must not be proposed; empty if they may be.
     write_refusal: str = ""
     #: The log version that every member can execute.
     log_version: int = 0
-    #: What each member counts as (`zetcd.membership.versions`), sorted by id; none for one that has never run.
+    #: The version assumed for each member that has ever run (`zetcd.membership.versions`), sorted by id.
     versions: tuple[MemberVersion, ...] = ()
     #: Formats of log version 4 and later may be written only as far as this allows.
     cluster_version: ClusterVersion = ClusterVersion()
 
 
 class AuthChanged(Message, frozen=True, tag=219):
-    """apply → gateways: users, roles or permissions have changed, or whether they count; on `Hello`, too."""
+    """apply → gateways, also on `Hello`: users, roles or permissions have changed, or auth was turned on or off."""
 
     #: Auth revision.
     revision: int
@@ -455,13 +455,13 @@ class AuthChanged(Message, frozen=True, tag=219):
 class ChangeMember(Message, frozen=True, tag=215):
     """gateway → raft → raft of the leader (peer link): check this change, and append it to the log.
 
-    Answered by `ChangeMemberRefused`, or by `MemberChanged` of the origin's apply. Lost: the request's
-    deadline decides, its outcome is unknown.
+    The answer is `ChangeMemberRefused`, or `MemberChanged` from the origin's apply. If the message is lost, the
+    request times out with an unknown outcome.
     """
 
     origin: Origin
     request_id: RequestID
-    #: Names ``origin`` and ``request_id`` as well: it is what every apply will see.
+    #: The change as every apply will see it, so it repeats ``origin`` and ``request_id``.
     change: ConfChange
 
 
@@ -479,15 +479,15 @@ class MemberChanged(Message, frozen=True, tag=217):
     """apply → gateway of the origin: a change that it asked for is applied."""
 
     request_id: RequestID
-    #: Afterwards; sorted by id.
+    #: The members after the change, sorted by id.
     members: tuple[Member, ...]
 
 
 class PeerIntroduction(Message, frozen=True, tag=218):
-    """raft → raft of another member (peer link) that does not answer: this is where I am reached.
+    """raft → raft of another member (peer link) that does not answer: announces the sender's peer URLs.
 
-    A member that was down while the membership changed may not know who leads it, or where; it could not
-    answer, and so never catch up.
+    A member that was down while the membership changed may not know the leader or its address. Without this message
+    it could not answer, and would never catch up.
     """
 
     sender: NodeID
@@ -503,9 +503,9 @@ class PeerIntroduction(Message, frozen=True, tag=218):
 
 
 class MembersQuery(Message, frozen=True, tag=205):
-    """a node that is about to join → raft of any member (peer link): who are you all?
+    """a node that is about to join → raft of any member (peer link): asks for the member list.
 
-    Names no cluster and no member: the sender knows neither yet.
+    The query has no cluster id and no member id, because the sender knows neither yet.
     """
 
     #: Where the answer is to be sent: the peer URLs of the sender.
@@ -518,7 +518,7 @@ class MembersAnswer(Message, frozen=True, tag=206):
     cluster_id: int
     #: Id of the member that answers.
     sender: NodeID
-    #: Log index up to which ``members`` is current; of two answers the one with the higher counts.
+    #: Log index up to which ``members`` is current. The answer with the highest index wins.
     applied_index: Index
     members: tuple[Member, ...]
     #: The etcd API version that the member serves, as ``major.minor.patch``; empty if it is not reported.
@@ -551,9 +551,9 @@ class EventBatch(Message, frozen=True, tag=190):
 class WatchInterest(Message, frozen=True, tag=210):
     """watch → apply and raft: whether there is any watcher.
 
-    Without one apply sends no `EventBatch`, and raft need not hear of every commit at once. Not said by
-    a new incarnation: no interest. Apply answers new interest with an empty `EventBatch`, whose
-    revision is where the events continue; what came before is read from LMDB.
+    Without watchers, apply sends no `EventBatch` and raft need not learn of every commit at once. That is the
+    default for a new incarnation. Apply answers new interest with an empty `EventBatch`: events continue from its
+    revision, and earlier ones are read from LMDB.
     """
 
     is_wanted: bool
@@ -604,7 +604,7 @@ class WatchSessionClosed(Message, frozen=True, tag=192):
 
 
 class WatchTaken(Message, frozen=True, tag=194):
-    """gateway → watch: it has taken this many further bytes of bodies from its inbox, so more may be sent."""
+    """gateway → watch: the gateway has read this many more bytes of bodies from its inbox, so more may be sent."""
 
     body_bytes: int
 
@@ -621,17 +621,17 @@ class WatchDelivery(Message, frozen=True, tag=193):
 
 
 class PasswordCheck(ConfidentialMessage, frozen=True, tag=242):
-    """gateway → password: does this password fit? Answered by `PasswordChecked`."""
+    """gateway → password: does this password match the hash? Answered by `PasswordChecked`."""
 
     #: Unique per sender incarnation.
     request_id: RequestID
-    #: Few wait under one name at a time.
+    #: The user's name. Only a few checks may wait for one name at a time.
     user: str
     #: Secret.
     password: str
-    #: Secret. Empty = none can fit; the answer takes as long as for a user who has a password.
+    #: Secret. If it is empty, no password matches, but the check takes as long as usual.
     password_hash: bytes
-    #: Monotonic seconds of the machine, past which nobody waits for the answer.
+    #: Time on the machine's monotonic clock after which nobody waits for the answer.
     deadline: float
     #: Address of the client, without its port: addresses take turns.
     client: str = ""
@@ -642,12 +642,12 @@ class PasswordChecked(Message, frozen=True, tag=243):
 
     request_id: RequestID
     is_right: bool = False
-    #: `zetcd.errors` number: why it was not even looked at; 0 = none.
+    #: The `zetcd.errors` number that explains why the password was not checked; 0 = none.
     error: int = 0
 
 
 class PasswordHash(ConfidentialMessage, frozen=True, tag=244):
-    """gateway → password: what may be stored for this new password? Answered by `PasswordHashed`."""
+    """gateway → password: hash this new password for storage. Answered by `PasswordHashed`."""
 
     #: Unique per sender incarnation, among `PasswordCheck` too.
     request_id: RequestID
@@ -668,7 +668,7 @@ class PasswordHashed(ConfidentialMessage, frozen=True, tag=245):
 
 
 class AuditLines(Message, frozen=True, tag=246):
-    """gateway → audit: write these. Answered by `AuditWritten`; until then there is no other one."""
+    """gateway → audit: write these lines. The gateway sends no more until `AuditWritten` answers."""
 
     count: int
     #: Whole lines.
@@ -676,9 +676,9 @@ class AuditLines(Message, frozen=True, tag=246):
 
 
 class AuditWritten(Message, frozen=True, tag=247):
-    """audit → gateway: answers `AuditLines`, whatever became of them."""
+    """audit → gateway: answers `AuditLines`, whether or not the lines were written."""
 
-    #: None of them was written.
+    #: None of the lines was written.
     has_failed: bool = False
 
 
@@ -698,7 +698,7 @@ class Figure(Message, frozen=True):
 
 
 class ActorReport(Message, frozen=True, tag=200):
-    """actor → supervisor: I am alive, every report interval; silence is how a stuck actor is found."""
+    """actor → supervisor: a heartbeat, sent every report interval. Its absence reveals a stuck actor."""
 
     pid: int
     #: The actor has finished its resync and does its work.
@@ -735,7 +735,7 @@ class OverviewQuery(Message, frozen=True, tag=237):
 
 
 class OverviewAnswer(Message, frozen=True, tag=238):
-    """supervisor → gateway."""
+    """supervisor → gateway: answers `OverviewQuery`."""
 
     request_id: RequestID
     #: A `zetcd.health.overview.Overview`, as JSON.
@@ -743,16 +743,16 @@ class OverviewAnswer(Message, frozen=True, tag=238):
 
 
 class NamesWanted(Message, frozen=True, tag=250):
-    """raft → supervisor: look these names of hosts up; asked again as long as they matter."""
+    """raft → supervisor: resolve these host names. The request is repeated as long as they are needed."""
 
     names: tuple[str, ...]
 
 
 class NameFound(Message, frozen=True, tag=251):
-    """supervisor → raft: where a name leads, as a name server said last."""
+    """supervisor → raft: the addresses to which a host name last resolved."""
 
     name: str
-    #: Empty = nowhere, or no name server has answered.
+    #: Empty if the name has no address, or no name server has answered.
     addresses: tuple[str, ...]
 
 
@@ -784,7 +784,7 @@ class PeerRejected(Message, frozen=True, tag=204):
     greeting: Greeting | None = None
 
 
-#: Peer link, beside the raft messages proper.
+#: Messages on the peer link that are not part of the Raft protocol.
 PeerControl = (
     LeaderQuery
     | LeaderAnswer
@@ -796,5 +796,5 @@ PeerControl = (
     | PeerIntroduction
 )
 
-#: What a node that is about to join and a member say to each other.
+#: Messages between a member and a node that is about to join.
 PeerJoin = MembersQuery | MembersAnswer

@@ -1,8 +1,8 @@
-"""What raft cores say to each other and the log entry they agree on.
+"""Messages between raft cores, and the log entries on which the cores agree.
 
-Every peer message names its ``sender``, its receiver ``to`` and the sender's ``term``. All of them
-may be lost, duplicated or re-ordered; raft tolerates each of these, but for a `ForwardProposal` that
-is duplicated: its proposals would be appended twice. Links over TCP lose frames and never repeat one.
+Every peer message names its ``sender``, its receiver ``to`` and the sender's ``term``. Raft tolerates lost,
+duplicated and reordered messages, with one exception: the proposals of a duplicated `ForwardProposal` would be
+appended twice. Links over TCP may lose frames, but never repeat one.
 
 ``stamp`` is the id of the sender's history, or its log id while the history has none; 0 from versions 0.1.0 and
 0.2.0. See `zetcd.raft.history`.
@@ -19,7 +19,7 @@ from typing import Final
 from zetcd.messages.base import Message
 from zetcd.scalars import Index, NodeID, Term
 
-#: Term of the entries that a cluster is founded with; no leader ever has it.
+#: Term of the entries with which a cluster is bootstrapped. No leader ever has this term.
 FOUNDING_TERM: Final[Term] = 1
 
 
@@ -53,13 +53,13 @@ class HardState(Message, frozen=True):
 
 
 class Life(Message, frozen=True):
-    """Which log of its member this is, and whether it may count yet; durable (`zetcd.raft.recovery`)."""
+    """The durable identity of a member's log, and whether it counts towards quorums (`zetcd.raft.recovery`)."""
 
-    #: Random, chosen when the log was begun; 0 = version 0.1.0 began it, which chose none.
+    #: A random id, chosen when the log was created; 0 if version 0.1.0 created the log.
     id: int = 0
-    #: The log may lack what an earlier log of this member promised: it has no say.
+    #: The log is recovering: it may lack what an earlier log of this member promised, so it has no vote.
     is_mute: bool = False
-    #: The logs with which this one has founded the cluster: pairs of member id and log id.
+    #: The logs that bootstrapped the cluster together with this one, as pairs of member id and log id.
     founders: tuple[tuple[NodeID, int], ...] = ()
     #: Revision of the backup with which this log began; 0 = it began with an empty store.
     restored_revision: int = 0
@@ -68,7 +68,7 @@ class Life(Message, frozen=True):
 class HistoryOrigin(IntEnum):
     """How a history began."""
 
-    #: Version 0.1.0 or 0.2.0 began it, and did not record how.
+    #: Version 0.1.0 or 0.2.0 started the history, and did not record how.
     UPGRADED = 0
     #: The cluster was bootstrapped with an empty store.
     FOUNDED = 1
@@ -81,7 +81,7 @@ class HistoryOrigin(IntEnum):
 class History(Message, frozen=True):
     """Everything that follows from one founding, restore, import or forced new cluster (`zetcd.raft.history`)."""
 
-    #: Random, 64 bits; 0 = no leader has chosen it yet.
+    #: A random 64-bit id; 0 until a leader has chosen it.
     id: int = 0
     origin: HistoryOrigin = HistoryOrigin.UPGRADED
     #: Milliseconds since 1970; 0 = not known.
@@ -94,7 +94,7 @@ class History(Message, frozen=True):
     digest: bytes = b""
     #: The term in which the id was chosen.
     term: Term = 0
-    #: Pairs of member and log id: of all members when the id was chosen, and of the founders until then.
+    #: Pairs of member id and log id. They list the founders until ``id`` is chosen, and then all members at that time.
     logs: tuple[tuple[NodeID, int], ...] = ()
 
 
@@ -110,16 +110,16 @@ class TermStart(Message, frozen=True):
 class KnownLogs(Message, frozen=True):
     """What a member knows of the logs of its history (`zetcd.raft.old_logs`)."""
 
-    #: Pairs of member and index: a log of that member that counts since a lower index is superseded.
+    #: Pairs of member and index. A log of that member is superseded if it began to count at a lower index.
     admitted: tuple[tuple[NodeID, Index], ...] = ()
     #: Pairs of member and the index of a committed entry that it has had on its disk.
     acknowledged: tuple[tuple[NodeID, Index], ...] = ()
-    #: The last terms of the own log, ascending.
+    #: The starts of the last terms in this member's log, ascending.
     terms: tuple[TermStart, ...] = ()
 
 
 class Divergence(Message, frozen=True):
-    """A member has committed other entries than its leader (`zetcd.raft.divergence`)."""
+    """Records that a member's committed entries differ from its leader's (`zetcd.raft.divergence`)."""
 
     leader: NodeID
     #: The logs differ at this index, or before.
@@ -133,7 +133,7 @@ class Greeting(Message, frozen=True, tag=149):
 
     sender: NodeID
     to: NodeID
-    #: Always 0: terms of different histories do not compare.
+    #: Always 0, because terms of different histories cannot be compared.
     term: Term
     history: History
     #: `Life.id`; the member id, if version 0.1.0 began the log.
@@ -154,13 +154,15 @@ class HistoryState(Message, frozen=True):
     """What a member stores about histories, beside its log."""
 
     history: History = History()
-    #: Greeting of an older history that lists this member. An empty log then founds none; one that has stops.
+    #: Greeting from an older history that lists this member. An empty log then does not bootstrap a cluster, and a
+    #: member that has already bootstrapped one stops.
     older: Greeting | None = None
     #: Ids of the histories that an operator has dismissed: they are never taken for ``older``.
     dismissed: tuple[int, ...] = ()
-    #: The index since which this log counts; 0 = it does not, or no version since 0.4.0 has run on it.
+    #: The index from which this log counts towards quorums; 0 if it does not, or only releases before 0.4.0 have
+    #: used it.
     counts_since: Index = 0
-    #: Another member knows of a newer log of this member: it is recovering, whatever its `Life` says.
+    #: Another member knows of a newer log of this member, so this log is recovering regardless of its `Life`.
     is_outdated: bool = False
     known: KnownLogs = KnownLogs()
     divergence: Divergence | None = None
@@ -191,7 +193,7 @@ class ConfChange(Message, frozen=True):
     context: bytes = b""
     #: Identifies the proposal to its proposer; 0 = nobody waits.
     request_id: int = 0
-    #: Opaque to raft: the encoded `zetcd.messages.node.Origin` of who waits; empty = nobody.
+    #: The encoded `zetcd.messages.node.Origin` of the waiting proposer, if any. It is opaque to raft.
     origin: bytes = b""
 
 
@@ -276,8 +278,8 @@ class Append(Message, frozen=True, tag=135):
     prev_term: Term
     commit: Index
     entries: tuple[LogEntry, ...] = ()
-    #: Nothing but the news of a commit, to a peer whose answers are not missing: wants no answer, unless
-    #: the logs do not agree. Saves the follower's wal and the leader a turn for each commit.
+    #: The message only updates the commit index of a peer with no missing responses. The peer responds only if the
+    #: logs disagree, which saves the follower's wal and the leader a turn for each commit.
     is_news: bool = False
     stamp: int = 0
     counts_since: Index = 0
@@ -290,7 +292,7 @@ class AppendResp(Message, frozen=True, tag=136):
     sender: NodeID
     to: NodeID
     term: Term
-    #: Accepted: the last index that matches. Rejected: the ``prev_index`` that did not match.
+    #: The last matching index if the append was accepted; otherwise the ``prev_index`` that did not match.
     index: Index
     rejected: bool = False
     #: Rejected: where the follower's log may match, so that whole terms are skipped (Raft §5.3).
@@ -310,7 +312,7 @@ class Heartbeat(Message, frozen=True, tag=137):
     commit: Index
     #: Newest ReadIndex round that this heartbeat confirms; 0 = none.
     read_context: int = 0
-    #: The recovering log that counts once it has the leader's entry at ``admitted_index``; 0 = none.
+    #: Id of the recovering log that is admitted once it has the leader's entry at ``admitted_index``; 0 = none.
     admitted_life: int = 0
     admitted_index: Index = 0
     #: The sender admits new logs; a leader of version 0.1.0 does not know that there are any.
@@ -327,20 +329,21 @@ class HeartbeatResp(Message, frozen=True, tag=138):
     to: NodeID
     term: Term
     read_context: int = 0
-    #: Clients of the sender wait for what is committed (they watch): tell it at once.
+    #: The sender has watchers, so it wants to learn of every commit immediately.
     is_awaited: bool = False
-    #: The sender could do a leader's work: its disk and its apply keep up.
+    #: The sender is fit to lead: its disk and its apply actor keep up.
     is_fit: bool = True
-    #: The log of the sender agrees with the leader's up to here, in memory only: its disk is slow. A
-    #: reason to send on, never to commit. 0 = what is acknowledged is all. Of a recovering sender: on its disk.
+    #: Index up to which the sender's log matches the leader's in memory, ahead of its slow disk. The leader may use
+    #: it to keep sending, but never to commit. 0 if nothing matches beyond the acknowledged entries. A recovering
+    #: sender reports the index on its disk instead.
     agreed_index: Index = 0
-    #: The `Life.id` of a recovering sender; 0 = it counts.
+    #: The `Life.id` of a recovering sender; 0 if the sender's log counts towards quorums.
     life: int = 0
     stamp: int = 0
     counts_since: Index = 0
     #: The sender's ``leader-priority``; 0 while it could not take over quickly.
     priority: int = 0
-    #: The sender has its log, but no store: it needs a snapshot at this index or a later one; 0 = it does not.
+    #: The lowest snapshot index that helps a sender that has its log but no store; 0 if it needs no snapshot.
     wanted_snapshot: Index = 0
     #: The sender's disk is more than a heartbeat behind, and the sender limits its backlog by bytes. So the appends up
     #: to ``agreed_index`` no longer count as messages in the leader's window. Releases before 0.5.0 never set it.
@@ -377,7 +380,7 @@ class TimeoutNow(Message, frozen=True, tag=140):
 
 
 class ForwardProposal(Message, frozen=True, tag=141):
-    """A follower hands proposals to the leader; lost = the proposer's deadline decides, outcome unknown."""
+    """Forwards a follower's proposals to the leader. If it is lost, they time out with an unknown outcome."""
 
     sender: NodeID
     to: NodeID
@@ -393,17 +396,17 @@ class ForwardReadIndex(Message, frozen=True, tag=142):
 
     sender: NodeID
     to: NodeID
-    #: The one that the sender was in when it asked; safety rests on it if ``acknowledges``.
+    #: The sender's term when it asked. Safety depends on it if ``acknowledges`` is set.
     term: Term
     context: int
-    #: Like an answer to a heartbeat: the sender follows this leader after its reads were asked for.
+    #: The message counts as a heartbeat response: the sender still followed this leader after the reads arrived.
     acknowledges: bool = False
     stamp: int = 0
     counts_since: Index = 0
 
 
 class ReadIndexResp(Message, frozen=True, tag=143):
-    """Answers `ForwardReadIndex`; ``rejected`` means: ask again, I could not confirm it."""
+    """Answers `ForwardReadIndex`. If ``rejected``, the index was not confirmed and the follower must ask again."""
 
     sender: NodeID
     to: NodeID
@@ -445,7 +448,7 @@ class FounderQuery(Message, frozen=True, tag=147):
 
     sender: NodeID
     to: NodeID
-    #: Always 0: has nothing to do with terms.
+    #: Always 0, because the query is independent of terms.
     term: Term
     #: `Life.id` of the log that asks.
     life: int
@@ -486,7 +489,7 @@ class StorageAppendResp(Message, frozen=True, tag=145):
     snapshot_index: Index = 0
 
 
-#: What passes only within one history.
+#: Messages that are accepted only within one history.
 StampedMessage = (
     PreVote
     | PreVoteResp
@@ -504,5 +507,5 @@ StampedMessage = (
     | ForwardTransfer
     | SnapshotFailed
 )
-#: What one raft core may say to another (or, `StorageAppendResp`, to itself through its wal).
+#: Messages between raft cores, and `StorageAppendResp`, which a core sends to itself through its wal.
 PeerMessage = StampedMessage | FounderQuery | FounderAnswer | Greeting | StorageAppendResp

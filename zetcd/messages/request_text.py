@@ -1,4 +1,4 @@
-"""Shows a request in a log, as etcd shows it: keys, and never the value of one.
+"""Formats a request for a log as etcd does: with its keys, but never with their values.
 
     >>> from zetcd.messages.kv import PutRequest
     >>> request_text(PutRequest(b"a", b"secret", lease=7))
@@ -21,7 +21,7 @@ from msgspec.structs import fields
 from zetcd.messages.base import SECRET_FIELDS, Message
 from zetcd.messages.kv import Compare, CompareTarget, KeyValue
 
-#: Characters of one key, and of the whole text: a request may be megabytes long.
+#: Character limits for one key and for the whole text. A request may be megabytes long.
 _KEY_MAX: Final = 256
 _TEXT_MAX: Final = 4_000
 #: What the operand of a comparison is called.

@@ -1,4 +1,4 @@
-"""What is said about checkpoints: making them, marking them, and sending them to a peer.
+"""Messages for creating checkpoints, marking them in the log, and sending them to a peer.
 
 A checkpoint is a file that holds the whole state machine at one applied index. It counts from the
 moment its mark is durable in the log. The same file is what a lagging peer fetches as a snapshot
@@ -40,7 +40,7 @@ class CheckpointMark(Message, frozen=True, tag=221):
 class CheckpointMarked(Message, frozen=True, tag=222):
     """wal → snapshot and raft: the mark is durable; the log now begins at ``first_index``.
 
-    To raft again when segments have gone.
+    The message is sent to raft again after segments have been deleted.
     """
 
     snapshot: SnapshotMetadata
@@ -50,15 +50,15 @@ class CheckpointMarked(Message, frozen=True, tag=222):
 class CheckpointsKept(Message, frozen=True, tag=235):
     """snapshot → wal: a restart may need the log above ``index``.
 
-    As many checkpoints as are to be kept are there, marked, and the oldest of them is at ``index``;
-    0 = there are fewer, and the log must stay whole.
+    ``index`` is that of the oldest checkpoint, once the configured number of checkpoints exist and are marked.
+    Until then it is 0, and the whole log must be kept.
     """
 
     index: Index
 
 
 class LogRelease(Message, frozen=True, tag=236):
-    """raft → wal: raft and the other members can do without the log up to ``index``; it only rises."""
+    """raft → wal: neither raft nor another member needs the log up to ``index``, which never decreases."""
 
     index: Index
 
@@ -69,7 +69,7 @@ class HistoryHold(Message, frozen=True, tag=214):
     Later compactions remove nothing until the next such message, or the end of this snapshot process.
     """
 
-    #: None = nobody reads any more.
+    #: The revision to hold; None releases the hold.
     revision: Revision | None
 
 
@@ -80,7 +80,7 @@ class SnapshotServer(Message, frozen=True, tag=223):
 
 
 class SnapshotFrame(Message, frozen=True, tag=252):
-    """raft → snapshot: this has come to the peer port for you."""
+    """raft → snapshot: a frame for the snapshot actor that arrived at the peer port."""
 
     sender: NodeID
     body: bytes
@@ -96,12 +96,12 @@ class SnapshotFetched(Message, frozen=True, tag=225):
     """snapshot → raft: the offered snapshot is here, verified and durable; or why it is not."""
 
     offer: InstallSnapshot
-    #: Empty = it is here.
+    #: Why the fetch failed; empty if it succeeded.
     error: str = ""
 
 
 class SnapshotLoad(Message, frozen=True, tag=226):
-    """raft → apply: become this snapshot before anything that follows it."""
+    """raft → apply: load this snapshot before applying any later entry."""
 
     snapshot: SnapshotMetadata
 
@@ -113,7 +113,7 @@ class SnapshotRequest(Message, frozen=True, tag=227):
     """Receiver → sender: send me ``length_max`` bytes of this checkpoint from ``offset``."""
 
     cluster_id: int
-    #: Who asks.
+    #: Id of the requesting member.
     node_id: NodeID
     index: Index
     term: int
@@ -135,7 +135,7 @@ class SnapshotChunk(Message, frozen=True, tag=228):
 
 
 class SnapshotRefused(Message, frozen=True, tag=229):
-    """Sender → receiver: I do not have it (any more), or you are not of this cluster."""
+    """Sender → receiver: the sender does not have the checkpoint, or the receiver belongs to another cluster."""
 
     index: Index
     term: int

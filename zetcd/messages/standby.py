@@ -13,18 +13,18 @@ from zetcd.scalars import Index, LeaseID, NodeID, Revision
 
 
 class Phase(IntEnum):
-    """How far a cutover is."""
+    """The phase of a cutover."""
 
-    #: There is none: a standby follows, and a primary serves.
+    #: No cutover is in progress: a standby follows, and a primary serves.
     OPEN = 0
     #: Clients wait.
     HELD = 1
-    #: Only of a standby: this attempt cannot promote any more. Clients wait until the source takes writes again.
+    #: A standby's attempt can no longer promote it. Clients wait until the source accepts writes again.
     ABANDONED = 2
 
 
 class StandbyRecord(Message, frozen=True):
-    """The role of a cluster. The default is that of one that has never taken part in a cutover."""
+    """The role of a cluster. The defaults describe a cluster that has never taken part in a cutover."""
 
     is_standby: bool = False
     #: Cluster id of the other cluster: the source of a standby, or the standby that holds a primary.
@@ -37,7 +37,7 @@ class StandbyRecord(Message, frozen=True):
     confirmed: tuple[NodeID, ...] = ()
     #: Revision of the store when the role last changed, before a forced promotion raised it; 0 = it never has.
     revision: Revision = 0
-    #: The source's auth revision of the users that a standby has.
+    #: The source's auth revision at which the standby copied its users.
     users_revision: int = 0
     #: The role last changed by `SwitchAction.FORCE`.
     is_forced: bool = False
@@ -50,10 +50,10 @@ class StandbyRecord(Message, frozen=True):
 class SwitchAction(IntEnum):
     """What a `SwitchRequest` does; `zetcd.membership.cutover` has the rules."""
 
-    #: Nothing: its answer is a linearizable read of the record.
+    #: Changes nothing. The response is a linearizable read of the record.
     GET = 0
     HOLD = 1
-    #: A member proposes it by itself.
+    #: Confirms the hold. Each member proposes this automatically.
     CONFIRM = 2
     ABANDON = 3
     #: Ends the hold of a primary, or an abandoned attempt of a standby.
@@ -103,7 +103,7 @@ class ReplayedLease(Message, frozen=True):
 class ReplayedUsers(Message, frozen=True):
     """All users, roles and limits of the source."""
 
-    #: The source's auth revision. They are taken only if they are newer than those of the `StandbyRecord`.
+    #: The source's auth revision. The users are applied only if it is newer than the one in the `StandbyRecord`.
     revision: int
     is_enabled: bool = False
     users: tuple[User, ...] = ()
@@ -112,26 +112,29 @@ class ReplayedUsers(Message, frozen=True):
 
 
 class ReplayRequest(Message, frozen=True, tag=302):
-    """What the source has done. It needs a standby of ``source``; if it has revisions, one that is at ``after``."""
+    """Replays changes from the source.
 
-    #: Cluster id.
+    The cluster must be a standby of ``source``. If the request has revisions, the store must be at ``after``.
+    """
+
+    #: The source's cluster id.
     source: int
     after: Revision
     #: The events of each revision from ``after + 1`` on, in their order.
     revisions: tuple[tuple[Event, ...], ...] = ()
-    #: Granted before the events, or given this TTL. Every lease that an event names is here, or in the store.
+    #: Leases to grant, or to give this TTL, before the events. Every lease of an event is here or in the store.
     leases: tuple[ReplayedLease, ...] = ()
-    #: Ended after the events, unless they have keys.
+    #: Leases to remove after the events, unless they still have keys.
     dropped: tuple[LeaseID, ...] = ()
-    #: Taken after the events, unless the store has not reached it.
+    #: Revision to compact at after the events; ignored if the store has not reached it.
     compact_revision: Revision = 0
     users: ReplayedUsers | None = None
-    #: During a hold, ``dropped``, and ``leases`` without revisions, count only if this is its attempt: a
-    #: replicator's list may be old.
+    #: The cutover attempt. During a hold, ``dropped`` is ignored unless the attempt matches, and so is ``leases``
+    #: in a request without revisions, because a replicator's list may be stale.
     attempt: int = 0
 
 
-#: What the log has for a standby.
+#: The requests that a standby adds to the log.
 StandbyChange = SwitchRequest | ReplayRequest
 
 
@@ -139,9 +142,9 @@ class Outcome(IntEnum):
     """What became of a request on the local socket."""
 
     DONE = 0
-    #: The record or the revision is not what it expects. Nothing was done.
+    #: The record or the revision is not what the request expects. Nothing was done.
     REFUSED = 1
-    #: An event does not fit the store, which is no copy of this source. The revisions before it were taken.
+    #: An event contradicts the store, so the store is not a copy of this source. Earlier revisions were applied.
     DIFFERS = 2
     #: There is no leader, or it has changed. The request may still be executed; sending it again does no harm.
     UNKNOWN = 3
@@ -171,7 +174,7 @@ class StandbyStatus(Message, frozen=True, tag=305):
     compact_revision: Revision
     cluster_id: int
     member_id: NodeID
-    #: 0 = none is known.
+    #: The leader's id; 0 if unknown.
     leader: NodeID
     members: tuple[Member, ...]
     alarms: tuple[AlarmMember, ...] = ()
@@ -195,7 +198,7 @@ class KeysPage(Message, frozen=True, tag=307):
     kvs: tuple[KeyValue, ...] = ()
     #: Where the next page begins; empty = this is the last one.
     next_key: bytes = b""
-    #: Why there are none: the revision is compacted, or not there yet.
+    #: Why the page is empty: the revision is compacted, or has not been reached yet.
     refusal: str = ""
 
 
@@ -208,12 +211,12 @@ class RoleChanged(Message, frozen=True, tag=308):
 
 
 class HoldConfirmed(Message, frozen=True, tag=309):
-    """gateway → apply: it lets clients wait, and has closed what it passed through. Answers `RoleChanged`."""
+    """gateway → apply: answers `RoleChanged`. The gateway holds its clients, and has closed relayed connections."""
 
     attempt: int
 
 
-#: What the local socket takes.
+#: Requests that the local socket accepts.
 LocalRequest = StandbyQuery | KeysQuery | SwitchRequest | ReplayRequest
-#: What it answers.
+#: Responses of the local socket.
 LocalAnswer = StandbyStatus | KeysPage

@@ -1,4 +1,4 @@
-"""What raft says to wal and apply, and what they answer.
+"""Messages from raft to wal and apply, and their responses.
 
 The shape is etcd-raft's asynchronous storage: raft names what must become durable and attaches the
 answers that may leave only then. Messages to the same target are handled in order and never dropped;
@@ -81,16 +81,16 @@ class LogReadResp(Message, frozen=True, tag=155):
 
 
 class LivenessQuery(Message, frozen=True, tag=158):
-    """raft → wal, apply: are you there? Asked only of one that has said nothing for a while, once.
+    """raft → wal, apply: a liveness probe, sent once to an actor that has been silent for a while.
 
-    Lost: whoever is not there does not answer, and a new incarnation is asked again.
+    A lost probe does no harm: a dead actor would not answer anyway, and a new incarnation is probed again.
     """
 
 
 class LivenessAnswer(Message, frozen=True, tag=159):
     """wal, apply → raft: answers `LivenessQuery`, in the turn in which it was read."""
 
-    #: The process that answers; whether the kernel has stopped it shows there.
+    #: The pid of the responding process, with which raft can check whether the kernel has stopped it.
     pid: int
 
 
@@ -112,8 +112,8 @@ class WalState(Message, frozen=True, tag=156):
     term_runs: tuple[TermRun, ...]
     #: The newest entries, at most the configured tail; the older ones are read by `LogRead`.
     tail: tuple[LogEntry, ...]
-    #: First index that can be read; may lie below the mark, for followers that are a little behind.
-    #: 0 = the one behind the mark.
+    #: First index that can be read. It may lie below the mark, for the sake of slightly lagging followers. 0 = the
+    #: index after the mark.
     first_index: Index = 0
     #: Term of the entry before ``first_index``.
     previous_term: Term = 0

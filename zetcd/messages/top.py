@@ -37,7 +37,7 @@ class Usage(Message, frozen=True):
 class Flow(Message, frozen=True):
     """What one user at one address has used below one prefix."""
 
-    #: Empty = none is known; None = several, which did not fit.
+    #: The user's name; empty if unknown, or None if several users were merged for lack of space.
     user: str | None
     address: str | None
     prefix: bytes

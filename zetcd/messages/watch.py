@@ -80,7 +80,7 @@ class WatchResponse(Message, frozen=True, tag=84):
     watch_id: WatchID
     created: bool = False
     canceled: bool = False
-    #: Not 0: the history needed is gone; start again from here.
+    #: If this is not 0, the needed history was compacted, and the client can restart from this revision.
     compact_revision: Revision = 0
     cancel_reason: str = ""
     #: More fragments of the same revision follow.

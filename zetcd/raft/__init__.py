@@ -12,7 +12,7 @@ How it works
     it on disk (and it is of the leader's own term, or lies before one that is). Because any two majorities
     share a member, every later leader has every committed entry.
 
-    A node is three parts that wait for nothing but their own business: this core, the *wal* (the log on
+    A node has three parts, none of which blocks another: this core, the *wal* (the log on
     disk) and *apply* (the state machine). The core never waits at all. It is fed with inputs and asked for
     its output once a turn::
 
@@ -73,7 +73,7 @@ What differs from the papers, and why it is safe
     * A leader commits, and a follower applies, entries that its own disk does not have yet. After a crash
       apply can be ahead of the log. Such a member neither votes nor answers on the strength of what it
       lost; the entries come back from the leader and are not applied twice; see `log`.
-    * A term whose commit index is lost in a crash is no harm: it is a hint, written beside other things.
+    * Losing the commit index in a crash does no harm: it is a hint, which is written along with other state.
 
 Limits
     Everything that can grow has a bound in `options.RaftOptions`: entries sent and not answered (messages
@@ -93,7 +93,7 @@ Caveats
     * Reads rely on messages only, not on clocks; check-quorum and the lease that ignores candidates rely
       on clocks for liveness, never for safety.
 
-Limits
+Scope
     There is no joint consensus: a request to change several members at once, or to demote a voter, is refused or
     has no effect. Reads never rely on a clock-based leader lease. The core only names a snapshot; its caller
     transfers the bytes and calls `RawNode.report_snapshot`.

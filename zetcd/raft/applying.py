@@ -19,7 +19,7 @@ if TYPE_CHECKING:
 
 
 class Applying:
-    """What was handed to apply and has not come back.
+    """Tracks the entries that were handed to apply and are not yet reported as applied.
 
     Invariant: ``bytes_total`` is the sum over ``sizes``, whose indexes ascend.
     """
@@ -33,21 +33,21 @@ class Applying:
         self.bytes_total = 0
         #: ``low`` of the outstanding `LogRead` for apply; 0 = none.
         self.read_low: Index = 0
-        #: The answer to it, until it is handed out.
+        #: The response to that read, kept until its entries are handed to apply.
         self.read: LogReadResp | None = None
-        #: Snapshot that apply has to become before it continues; None = none.
+        #: Snapshot that apply must load before it continues, if any.
         self.snapshot_to_load: SnapshotMetadata | None = None
-        #: Apply gets nothing until a snapshot at this index or a later one is here (`refill`); 0 = it does.
+        #: If this is not 0, apply gets nothing until a snapshot at or after this index has arrived (`refill`).
         self.wanted_snapshot: Index = 0
 
     def forget_batches(self) -> None:
-        """Forget what was handed out: the apply that had it is gone."""
+        """Forget the outstanding batches, because the apply process that had them is gone."""
         self.sizes.clear()
         self.bytes_total = 0
         self.forget_read()
 
     def forget_read(self) -> None:
-        """Forget what was read, or is being read: it is not what comes next any more."""
+        """Discard the pending or finished log read, whose entries are no longer the next ones."""
         self.read = None
         self.read_low = 0
 
@@ -141,9 +141,9 @@ def note_applied(r: Raft, index: Index) -> None:
 
 
 def resume(r: Raft, state: ApplyState) -> None:
-    """Begin again behind what a restarted apply still has.
+    """Resume after the last entry that a restarted apply still has.
 
-    The membership is not taken back: what it contains (``conf_index``) is not applied to it twice.
+    The membership is not rolled back, and changes up to ``conf_index`` are not applied to it twice.
     """
     log = r.log
     handed = log.applying
@@ -152,11 +152,11 @@ def resume(r: Raft, state: ApplyState) -> None:
     log.applied = state.applied_index
     log.applying = state.applied_index
     if state.applied_index < log.snapshot_index:
-        # The entries it lacks are compacted, which happens only behind a snapshot.
+        # The entries that apply lacks are compacted, so a snapshot covers them.
         assert r.snapshot is not None, "the log is compacted without a snapshot"
         refill.load_or_ask(r, r.snapshot, state.missing_index)
     elif state.applied_index > max(handed, r.conf_index):
-        # It has begun with a checkpoint that was fetched a moment ago, so some changes are never handed out.
+        # Apply started from a newly fetched checkpoint, so some membership changes are never handed out.
         r.conf_index = state.applied_index
         r.open_changes = [index for index in r.open_changes if index > r.conf_index]
         membership.switch_to(r, state.conf_state)

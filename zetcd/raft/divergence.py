@@ -1,10 +1,10 @@
 """Stops a member whose committed entries contradict its leader's.
 
-Raft rules that out, unless a member that had forgotten something has voted: its disk was set back to a copy, and
-nobody knew better (`old_logs`). This member may then have the only copy of acknowledged writes. It has *diverged*:
-it follows nobody, votes for nobody and changes nothing in its log, also after a restart.
+Raft rules this out, unless a member voted after losing state: its disk was rolled back to a copy, and no other
+member noticed (`old_logs`). This member may then have the only copy of acknowledged writes. It has *diverged*: it
+follows no leader, grants no vote and leaves its log unchanged, even after a restart.
 
-Only two *committed* entries contradict each other. Those of a leader that was deposed without knowing it do not.
+Only *committed* entries can contradict each other. The uncommitted entries of a deposed leader cannot.
 
 Index and term do not show everything. The leader may have compacted the entries in question, and the member that
 forgot its vote may have elected a second leader for one term. So members store how the last terms began
@@ -34,7 +34,7 @@ def contradicts(r: Raft, index: Index, term: Term) -> bool:
     log = r.log
     newest = log.term_at(log.committed) or 0
     if newest <= FOUNDING_TERM:
-        # A founder's outdated list of members is no data.
+        # The log holds only the bootstrap member list, which may be outdated and is not user data.
         return False
     if index > log.committed:
         return term < newest
@@ -64,7 +64,7 @@ def check_offer(r: Raft, m: InstallSnapshot) -> None:
 
 
 def check_terms(r: Raft, leader: NodeID, starts: Sequence[TermStart], commit: Index) -> None:
-    """Diverge if the terms of a leader that has committed up to ``commit`` began otherwise than in this log."""
+    """Diverge if the term starts of a leader that has committed up to ``commit`` differ from this log's."""
     own = {each.term: each for each in r.histories.state.known.terms}
     for start in starts:
         has_two_leaders = own.get(start.term, start) != start
@@ -74,7 +74,7 @@ def check_terms(r: Raft, leader: NodeID, starts: Sequence[TermStart], commit: In
 
 
 def diverge(r: Raft, leader: NodeID, index: Index) -> None:
-    """Take no part any more: the leader's log differs at ``index``, or before."""
+    """Stop taking part in consensus, because the leader's log differs at or before ``index``."""
     committed = r.log.committed
     r.say(f"has committed other entries than {leader:x}")
     found = Divergence(leader, min(index, committed), committed)
@@ -85,7 +85,7 @@ def diverge(r: Raft, leader: NodeID, index: Index) -> None:
 
 
 def term_starts(r: Raft) -> tuple[TermStart, ...]:
-    """Return how the last terms of this log began; of a leader, its own too."""
+    """Return the starts of this log's last terms, including the current term if this member leads."""
     stored = r.histories.state.known.terms
     own = r.term_start
     return stored if own is None or own in stored else (*stored, own)

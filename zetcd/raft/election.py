@@ -45,7 +45,7 @@ def may_campaign(r: Raft) -> bool:
         and r.is_voter
         and not r.life.is_mute
         and r.histories.state.divergence is None
-        # A log that begins with a snapshot which is not on disk yet is not there.
+        # A log that begins with a snapshot does not count until the snapshot is durable.
         and r.persistence.snapshot_index == 0
         # The quorum to win is not known as long as the log holds a newer membership.
         and not membership.has_unapplied_change(r)
@@ -55,18 +55,18 @@ def may_campaign(r: Raft) -> bool:
 def awaits_own_vote(r: Raft) -> bool:
     """Return whether this candidate's vote for itself is still on its way to the disk.
 
-    Nobody was asked yet. To start over would queue another write, for a term whose vote would be
-    void again by the time it is durable: a disk slower than the timeout would never elect anybody.
+    No vote requests have been sent yet. Starting over would queue another write, whose vote would again be obsolete
+    by the time it is durable. With disks slower than the timeout, no leader would ever be elected.
     """
     return r.role is Role.CANDIDATE and r.node_id not in r.votes
 
 
 def _own_vote_is_durable(r: Raft) -> None:
-    """Give the voters as long as the own disk has taken, and a timeout beyond it, to answer.
+    """Give the voters as long as this member's disk has taken, plus a timeout, to answer.
 
-    Their disks may be as slow. Were the timeout to run out before a vote can be durable anywhere, each
-    election would be overtaken by the next one. Nor does a member campaign that has given a vote which
-    is not durable yet (`persistence.Persistence.is_state_durable`): it would take it back by doing so.
+    Their disks may be just as slow. If the timeout expired before any vote could be durable, each election would be
+    overtaken by the next. Likewise, a member does not campaign while a vote that it granted is not durable
+    (`persistence.Persistence.is_state_durable`), because campaigning would withdraw that vote.
     """
     r.election_elapsed = -r.election_elapsed
 
@@ -74,14 +74,14 @@ def _own_vote_is_durable(r: Raft) -> None:
 def _leave_to_better_log(r: Raft) -> None:
     """Wait a timeout longer before the next campaign: another member has the better log.
 
-    It may need the vote that this one would give to itself by campaigning first. Without pre-vote, two
-    whose memberships differ, so that one does not even ask the other, continued like that until their
-    timeouts fell well. And without an entry that is committed this log cannot win at all (Raft §5.4.1).
-    As in openraft (`smaller_log_timeout`); for etcd's raft it was proposed (etcd-io/raft#169). With
-    pre-vote (thesis §9.6) only who could win raises the term, so that a refused pre-vote changes nothing.
+    The other member may need the vote that this one would give itself by campaigning first. Without pre-vote, two
+    members with different memberships, one of which does not even ask the other, could block each other until their
+    timeouts happened to fall favourably. A log that lacks a committed entry cannot win anyway (Raft §5.4.1).
+    openraft does the same (`smaller_log_timeout`), and it was proposed for etcd's raft (etcd-io/raft#169). With
+    pre-vote (thesis §9.6), only a possible winner raises the term, so a refused pre-vote changes nothing.
 
-    The other may be lost, or not be heard by enough voters. A rank among candidates must not keep the rest
-    from trying (why Raft §5.2 has none), so this ends with the next campaign, or with the term.
+    The other member may be down, or may not reach enough voters. A ranking of candidates must not keep the rest
+    from trying (which is why Raft §5.2 has none), so the delay ends with the next campaign or with the term.
     """
     if r.leader == 0:
         r.deference = r.options.election_ticks
@@ -102,7 +102,8 @@ def campaign_by_timeout(r: Raft) -> None:
 def _commit_own_change(r: Raft) -> bool:
     """Commit a change that the only voter has on its disk; return whether there was one.
 
-    It may have told the new voter so before a crash, and must not win a term without that voter (`_result`).
+    Before a crash, this member may have told the new voter that the change is committed. It must therefore not win
+    a term without that voter (`_result`).
     """
     changes = membership.uncommitted_changes(r)
     return bool(changes) and changes[0].index <= r.log.durable and r.log.commit_to(changes[0].index)
@@ -117,15 +118,15 @@ def _ask_for_pre_votes(r: Raft) -> None:
             r.messages.append(
                 PreVote(r.node_id, voter, r.term + 1, log.last_index, log.last_term, known=known)
             )
-    # The own answer changes nothing on disk, so it counts at once.
+    # This member's own pre-vote changes nothing on disk, so it counts at once.
     _count_pre_vote(r, r.node_id, is_granted=True)
 
 
 def _ask_for_votes(r: Raft, *, is_transfer: bool) -> None:
     """Enter the next term as candidate and ask for votes (Raft §5.2)."""
     r.become_candidate()
-    # Term and own vote first have to be durable: the own vote counts, and the requests leave, only
-    # then. See `persistence`, rules 1 and 2.
+    # The member's own vote counts, and the requests are sent, only once the term and the vote are durable. See
+    # `persistence`, rules 1 and 2.
     persistence.send_when_durable(r, VoteResp(r.node_id, r.node_id, r.term))
     log, known = r.log, old_logs.known(r)
     for voter in r.conf.voters:
@@ -169,7 +170,7 @@ def handle_vote(r: Raft, m: Vote) -> None:
 
 
 def refuse_vote(r: Raft, m: Vote) -> VoteResp:
-    """Return the answer that refuses ``m``, whose sender comes first next time if its log is better."""
+    """Return a refusal of ``m``. If the sender's log is better, let the sender campaign first next time."""
     if (m.last_term, m.last_index) > (r.log.last_term, r.log.last_index):
         _leave_to_better_log(r)
     return VoteResp(r.node_id, m.sender, r.term, True, *_committed(r), r.life.is_mute)
@@ -190,7 +191,7 @@ def refuse_pre_vote(r: Raft, m: PreVote) -> PreVoteResp:
     """Return the answer that refuses ``m``."""
     term = r.term
     if r.life.is_mute:
-        # A new log has a low term, and an answer of an old term would not be looked at.
+        # A new log has a low term, and the candidate would ignore a response from an old term.
         term = max(term, m.term - 1)
     return PreVoteResp(r.node_id, m.sender, term, True, *_committed(r), r.life.is_mute)
 
@@ -202,23 +203,23 @@ def _committed(r: Raft) -> tuple[Index, Term]:
 
 
 def _learn_commit(r: Raft, m: PreVoteResp | VoteResp) -> None:
-    """Take from a refusal what is committed, if the log has that very entry (log matching, Raft §5.3).
+    """Adopt the commit index of a refusal, if this log has that exact entry (log matching, Raft §5.3).
 
-    Of two voters one may have been removed, and know it; it is not to lead any more. If its log is the
-    longer one, the other cannot win before it has heard that the removal is committed, and there is no
-    leader to tell it. As raft-rs does; etcd's raft is stuck there.
+    One of two voters may know that it has been removed, and so must not lead. If its log is longer, the other voter
+    cannot win until it learns that the removal is committed, and there is no leader to tell it. raft-rs solves this
+    in the same way; etcd's raft gets stuck.
     """
     log = r.log
     if r.role is Role.LEADER or m.commit <= log.committed:
         return
     if log.term_at(m.commit) != m.commit_term:
-        # A member that asks for pre-votes raises no term, and is in nobody's way.
+        # A pre-candidate does not raise the term, so it blocks no other candidate.
         if isinstance(m, VoteResp):
             _leave_to_better_log(r)
         return
     log.commit_to(m.commit)
     if r.role is not Role.FOLLOWER and membership.has_unapplied_change(r):
-        # The quorum that was asked is not the one to win any more.
+        # The membership has changed, so this campaign asked the wrong quorum.
         r.become_follower(r.term, 0)
 
 
@@ -234,7 +235,7 @@ def handle_pre_vote_resp(r: Raft, m: PreVoteResp) -> None:
 
 
 def _count_pre_vote(r: Raft, voter: NodeID, *, is_granted: bool) -> None:
-    """Count one answer and campaign, or give up, if it decides."""
+    """Count one pre-vote. If it decides the outcome, campaign or give up."""
     r.votes.setdefault(voter, is_granted)
     result = _result(r)
     if result is VoteResult.WON:
@@ -268,12 +269,12 @@ def _note_recovering(r: Raft, m: PreVoteResp | VoteResp) -> None:
 def _result(r: Raft) -> VoteResult:
     """Return the outcome of the votes so far."""
     if r.answers.recovering_voter and recovery.may_lead_alone(r):
-        # The other one's answer may be here before the own vote is durable.
+        # The other voter's response may arrive before this member's vote is durable.
         return VoteResult.WON if r.votes.get(r.node_id) else VoteResult.PENDING
     result = quorum.vote_result(r.conf.voters, r.votes)
     if result is VoteResult.WON:
-        # Either of the two that a removal leaves may know that it is committed, and lead alone some day.
-        # So no term is won without both: it could win the same term again.
+        # If a removal leaves two voters, either may know that it is committed, and later lead alone. Winning a term
+        # therefore takes both votes; otherwise that voter could win the same term again.
         pair = membership.future_pair(r)
         if any(not r.votes.get(each) and each != r.answers.recovering_voter for each in pair):
             return VoteResult.PENDING
@@ -281,7 +282,7 @@ def _result(r: Raft) -> VoteResult:
 
 
 def _lead(r: Raft) -> None:
-    """Take office: an empty entry of the new term commits all before it (Raft §5.4.2, §8)."""
+    """Become leader, and append an empty entry whose commit also commits all earlier ones (Raft §5.4.2, §8)."""
     r.become_leader()
     r.open_changes = [entry.index for entry in membership.uncommitted_changes(r)]
     # By then every peer has said whether it is fit.
@@ -290,8 +291,8 @@ def _lead(r: Raft) -> None:
     proposal.append_entries(r, ((EntryType.NORMAL, b""),))
     r.term_start = TermStart(r.term, r.log.last_index, r.options.history_id)
     r.old_logs.record_index = r.log.last_index
-    # Not before that entry is committed may the membership change (thesis §4.1, and its
-    # correction), and an unapplied change may lie anywhere before it.
+    # The membership must not change until that entry is committed (thesis §4.1, and its correction). Any earlier
+    # entry may be an unapplied change.
     r.pending_conf_index = r.log.last_index
 
 
@@ -325,7 +326,7 @@ def _hears_quorum(r: Raft) -> bool:
         elif progress.recent_active and not progress.is_learner:
             recovering = peer
         progress.recent_active = False
-    # A majority of the other voters admits it (`recovery.admission`).
+    # A recovering log is admitted by a majority of the other voters (`recovery.admission`).
     return quorum.has_majority([each for each in r.conf.voters if each != recovering], counting)
 
 
@@ -358,7 +359,7 @@ def _start_transfer(r: Raft, target: NodeID, *, is_chosen: bool = False) -> None
 
 
 def _best_successor(r: Raft) -> NodeID:
-    """Return the best voter that is there: by fitness, then priority, then its log; 0 if there is none."""
+    """Return the best active voter by fitness, then priority, then match index; 0 if there is none."""
     candidates = [
         (progress.is_fit, priority.of_peer(r, progress), progress.match_index, -peer)
         for peer, progress in r.progress.items()
@@ -371,8 +372,8 @@ def _best_successor(r: Raft) -> NodeID:
 def hand_over_if_due(r: Raft) -> None:
     """Hand over to a fit voter if this leader is not fit (`fitness`), or that voter outranks it (`priority`).
 
-    Not within the first election timeout in office, and not again within two: while a transfer is
-    under way proposals are refused.
+    Proposals are refused during a transfer. A leader therefore starts none in its first election timeout, and waits
+    two timeouts between attempts.
     """
     target = _due_successor(r)
     if not target:

@@ -1,4 +1,4 @@
-"""Decides whether this member could do a leader's work, apart from what consensus asks.
+"""Decides whether this member is fit to lead, beyond what consensus requires.
 
 Consensus needs only a quorum of disks: a leader whose own disk, or own state machine, has stopped
 still commits through the others. But its clients get no answers, its memory fills with what the disk
@@ -8,19 +8,19 @@ has not taken, and it cannot say for how long. So a member that is not fit to le
 * leaves an election to the others for its first timeouts, if it follows, and
 * says so in every answer to a heartbeat, so that nobody hands over to it.
 
-Nobody steps down for want of fitness: if no one is fit, the leader continues as well as it can.
-Among those that are fit, `priority` decides.
+A leader never steps down merely because it is unfit: if no member is fit, it continues as well as it can.
+`priority` chooses among the fit members.
 
 Worked example, with ``unstable_ticks_max`` = 500 and a tick of 20 ms: fdatasync takes 1 s. What is handed to
 the wal waits for 2 s at most, 100 ticks: fit. Then it hangs. 500 ticks later the oldest write is too old,
 so the leader hands over; it stays unfit until 3 x 500 ticks have passed without that.
 
-What counts, beside what the actor says (`RawNode.set_fit`: apply and wal answer):
+Fitness depends on whether apply and wal respond, which the actor reports through `RawNode.set_fit`, and on:
 
 * the log's tail that is not durable here: bytes, writes, and the age of the oldest,
 * entries committed and not applied, if they have been too many for an election timeout.
 
-Must never have a say in what is committed, who may vote, or whom a vote is given to.
+Fitness must never affect what is committed, who may vote, or who receives a vote.
 """
 
 from __future__ import annotations
@@ -32,15 +32,15 @@ if TYPE_CHECKING:
     from zetcd.raft.raft import Raft
     from zetcd.scalars import Index, Ticks
 
-#: A disk that stalled counts as fit again after this many times `unstable_ticks_max` without that: one
-#: that stalls now and then would hand leadership to and fro.
+#: A stalled disk is trusted again after this multiple of `unstable_ticks_max` without a stall. Otherwise a disk
+#: that stalls now and then would move leadership back and forth.
 _RECOVERY_FACTOR: Final = 3
 #: Election timeouts without a leader that an unfit member leaves to the others.
 _HELD_BACK_MAX: Final = 2
 
 
 class Fitness:
-    """What speaks for and against this member.
+    """The measurements that decide whether this member is fit to lead.
 
     Invariants:
         * ``writes`` ascends in both parts, and holds nothing that the wal has confirmed at the last tick.
@@ -70,13 +70,13 @@ class Fitness:
         self.writes: deque[tuple[int, Ticks]] = deque()
         #: Writes that the wal had confirmed at the last tick.
         self.confirmed_count = 0
-        #: The last of them took more than half an election timeout. That is no reason to hand over.
+        #: The last confirmed write took more than half an election timeout. That alone is no reason to hand over.
         self.was_write_slow = False
         #: The disk has stalled, and is not trusted before this tick.
         self.unfit_until: Ticks = 0
         #: The number of ticks for which too many entries have been waiting for apply.
         self.lagging_ticks: Ticks = 0
-        #: Leader: hands over no earlier than this.
+        #: The earliest tick at which a leader may try to hand over.
         self.next_try: Ticks = 0
         #: Leader: the empty entry that must be committed before it hands over (0 = none), and when it was appended.
         self.probe_index: Index = 0
@@ -114,13 +114,13 @@ def tick(r: Raft) -> None:
 
 
 def unstable_ticks(r: Raft) -> Ticks:
-    """Return for how long the oldest write under way has been waiting for the own disk."""
+    """Return how long the oldest pending write has been waiting for this member's disk."""
     writes = r.fitness.writes
     return r.fitness.now - writes[0][1] if writes else 0
 
 
 def is_storage_stalled(r: Raft) -> bool:
-    """Whether the own disk is behind beyond its bounds: bytes, writes, or time."""
+    """Whether the backlog of this member's disk exceeds its limit in bytes, writes or time."""
     options, disk = r.options, r.persistence
     return (
         r.log.unstable_bytes > options.unstable_bytes_max
@@ -150,7 +150,7 @@ def _is_fit_apart_from_disk(r: Raft) -> bool:
 
 
 def reason(r: Raft) -> str:
-    """Return which measurement of the core speaks against this member; empty = none."""
+    """Return why the core's measurements make this member unfit; empty if they do not."""
     if r.applying.wanted_snapshot:
         return "it has no store, and waits for a snapshot"
     if r.fitness.now < r.fitness.unfit_until:
@@ -163,7 +163,7 @@ def reason(r: Raft) -> str:
 
 
 def holds_back(r: Raft) -> bool:
-    """Whether to leave an election that is due now to the others; asked once for each."""
+    """Whether to leave the election that is now due to other members. Call it once for each election."""
     if is_fit(r) or r.is_alone or r.fitness.held_back >= _HELD_BACK_MAX:
         return False
     r.fitness.held_back += 1

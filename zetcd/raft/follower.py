@@ -1,4 +1,4 @@
-"""What a follower does at its leader's word: append, commit, install a snapshot."""
+"""How a follower handles its leader's messages: it appends, commits and installs snapshots."""
 
 from __future__ import annotations
 
@@ -34,7 +34,7 @@ def _acknowledge_leader(r: Raft, m: Append | Heartbeat | InstallSnapshot) -> Non
 
 
 def _take_known(r: Raft, leader: NodeID, known: KnownLogs, commit: Index) -> bool:
-    """Take what the leader knows of the logs; return whether it may be followed."""
+    """Merge the leader's knowledge of the members' logs; return whether the leader may be followed."""
     divergence.check_terms(r, leader, known.terms, commit)
     if r.histories.state.divergence is not None:
         return False
@@ -43,7 +43,7 @@ def _take_known(r: Raft, leader: NodeID, known: KnownLogs, commit: Index) -> boo
 
 
 def handle_append(r: Raft, m: Append) -> None:
-    """Make the log agree with the leader's, or say where it may (Raft §5.3)."""
+    """Append the leader's entries, or reject them with a hint of where the logs may match (Raft §5.3)."""
     if m.known is not None and not _take_known(r, m.sender, m.known, m.commit):
         return
     _acknowledge_leader(r, m)
@@ -78,9 +78,10 @@ def handle_append(r: Raft, m: Append) -> None:
 
 
 def _accept(r: Raft, m: Append, index: Index) -> None:
-    """Answer that the logs agree up to ``index``, once that is durable; mere news wants no answer.
+    """Acknowledge the log up to ``index`` once it is durable. A mere commit update is not acknowledged.
 
-    The word of a recovering member would count: it tells how far it is with `HeartbeatResp`.
+    A recovering member reports its progress in `HeartbeatResp` instead, because an acknowledgement would count
+    towards the quorum.
     """
     index = max(index, r.answers.admitted_index)
     if not m.is_news and not r.life.is_mute:
@@ -97,15 +98,15 @@ def handle_heartbeat(r: Raft, m: Heartbeat) -> None:
     if m.commit > r.log.last_index and not r.life.is_mute:
         old_logs.note_lost_entries(r, m.commit)
     if r.life.is_mute:
-        # What the leader says of commits rests on the log that was lost; `Append` tells of them, too.
+        # The heartbeat's commit index is based on the lost log, so ignore it. `Append` carries one too.
         _answer_mutely(r, m)
         return
     r.log.commit_to(m.commit)
     r.read_only.has_heard_leader = True
     if m.known is not None:
         divergence.store_terms(r, m.known.terms, m.commit)
-    # What the disk does not have yet is answered later. Till then a leader that has just come to
-    # office would take us for one that it does not know, and send no further.
+    # Entries are acknowledged only once they are durable. Until then, a new leader would not know where this log
+    # matches, and would stop sending.
     agreed_index = r.log.agreed if r.log.agreed > r.log.durable else 0
     log_id = 0
     if recovery.is_taken_for_recovering(r, m):
@@ -128,7 +129,7 @@ def handle_heartbeat(r: Raft, m: Heartbeat) -> None:
 
 
 def _answer_mutely(r: Raft, m: Heartbeat) -> None:
-    """Show that this member is there, and how far it is; confirm no read."""
+    """Answer a heartbeat as a recovering member: report progress, but confirm no read."""
     if not m.admits_logs and not recovery.follow_without_admission(r, m):
         return
     answer = HeartbeatResp(
@@ -148,7 +149,7 @@ def _answer_mutely(r: Raft, m: Heartbeat) -> None:
 def handle_install_snapshot(r: Raft, m: InstallSnapshot) -> None:
     """Restart the log with a snapshot, unless the log has it already (Raft §7).
 
-    The bytes of the snapshot must be at hand, durably, when this is called.
+    The snapshot's file must already be durable on this member.
     """
     divergence.check_offer(r, m)
     if r.histories.state.divergence is not None:
@@ -160,7 +161,7 @@ def handle_install_snapshot(r: Raft, m: InstallSnapshot) -> None:
     if needs_snapshot(r, m.snapshot):
         _restore(r, m)
     elif m.snapshot.index > log.committed:
-        # The entries are here, so only the news that they are committed is new.
+        # The log already has these entries, so only the commit index advances.
         log.commit_to(m.snapshot.index)
     if refill.is_wanted(r, m.snapshot):
         refill.load(r, m.snapshot)
@@ -169,7 +170,7 @@ def handle_install_snapshot(r: Raft, m: InstallSnapshot) -> None:
 
 
 def refuse_snapshot(r: Raft, offer: InstallSnapshot) -> None:
-    """Tell the leader that its snapshot could not be had, or is damaged; it may have a newer one."""
+    """Tell the leader that its snapshot could not be fetched, or is damaged. It may have a newer one."""
     if r.leader == offer.sender:
         r.messages.append(SnapshotFailed(r.node_id, r.leader, r.term, offer.snapshot.index))
 

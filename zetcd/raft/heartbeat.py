@@ -1,4 +1,4 @@
-"""The leader's heartbeats, which keep it in office and wait for no disk."""
+"""The leader's heartbeats, which maintain its leadership and never wait for a disk."""
 
 from __future__ import annotations
 
@@ -24,7 +24,7 @@ def broadcast_heartbeat(r: Raft) -> None:
 def send_heartbeat(r: Raft, peer: NodeID, known: KnownLogs | None = None) -> None:
     """Send one heartbeat."""
     progress = r.progress[peer]
-    # Never beyond what the peer certainly has: a heartbeat may overtake the entries.
+    # Cap the commit index at the peer's match index, because a heartbeat may overtake the entries.
     commit = min(progress.match_index, r.log.committed)
     admitted = recovery.admission(r, peer, progress)
     if known is None:

@@ -1,7 +1,8 @@
 """Keeps histories apart: no message of raft passes between two of them.
 
-Raft takes equal index and term for equal logs. That holds within one *history*: everything that follows from one
-founding, restore, import or forced new cluster. Two histories can have the same cluster id and member ids.
+Raft assumes that logs with an equal index and term are equal. That holds only within one *history*: everything that
+follows from one bootstrap, restore, import or forced new cluster. Two histories can have the same cluster id and
+member ids.
 
 The stamp
     Every message names the id of its sender's history, or the sender's log id while the history has none.
@@ -54,7 +55,7 @@ T = TypeVar("T")
 
 #: Messages without a stamp: they have rules of their own, or never leave the member.
 UNSTAMPED: Final = frozenset({FounderQuery, FounderAnswer, Greeting, StorageAppendResp})
-#: Senders that are remembered; more than any cluster has.
+#: Limit on the number of remembered senders. It exceeds the size of any cluster.
 _SENDERS_MAX: Final = 64
 #: A foreign member is forgotten after this many election timeouts of silence.
 _FOREIGN_TIMEOUTS: Final = 10
@@ -73,7 +74,7 @@ class Foreign:
 
 
 class Histories:
-    """The own history, and what is known of the senders' histories."""
+    """This member's history, and what it knows about the histories of other senders."""
 
     __slots__ = (
         "accepted",
@@ -96,7 +97,7 @@ class Histories:
         #: This member's history state, which is persisted like the vote.
         self.state = state
         self.id = state.history.id
-        #: Sent in this member's messages.
+        #: The stamp that this member puts on its messages.
         self.stamp = (self.id or life.id or node_id) if options.history_id else 0
         #: Greetings of senders that are of this history, though their stamp does not show it.
         self.accepted: dict[NodeID, Greeting] = {}
@@ -104,7 +105,7 @@ class Histories:
         #: The newest message of each sender whose greeting is awaited.
         self.held: dict[NodeID, StampedMessage] = {}
         self.next_greeting: dict[NodeID, Ticks] = {}
-        #: Leader of a history without an id: the log ids that have answered in this term.
+        #: The log ids that have answered in this term; collected by the leader of a history that has no id yet.
         self.answers: dict[NodeID, int] = {}
         self.now: Ticks = 0
 
@@ -140,7 +141,7 @@ def must_stop(r: Raft) -> bool:
 
 
 def stamped(r: Raft, messages: list[PeerMessage]) -> tuple[PeerMessage, ...]:
-    """Return ``messages`` as they leave this member."""
+    """Return ``messages`` with this member's stamp, ready to be sent."""
     stamp = r.histories.stamp
     if not stamp:
         return tuple(messages)
@@ -154,7 +155,10 @@ def stamped(r: Raft, messages: list[PeerMessage]) -> tuple[PeerMessage, ...]:
 
 
 def admits(r: Raft, m: StampedMessage) -> bool:
-    """Return whether ``m`` is of this history and of no superseded log. Hold it and ask, if that is not known."""
+    """Return whether ``m`` comes from this history, and from a log that is not superseded.
+
+    If the sender's history is unknown, hold the message and ask for a greeting.
+    """
     known = r.histories
     stamp = m.stamp
     if (stamp != known.id or not stamp) and m.sender != r.node_id:
@@ -233,7 +237,7 @@ def _lists(r: Raft, peer: NodeID) -> bool:
 
 
 def handle_greeting(r: Raft, theirs: Greeting) -> StampedMessage | None:
-    """Find out whether the sender is of this history; return its message that has waited for that."""
+    """Determine whether the sender belongs to this history; return the message that was held meanwhile."""
     known, sender = r.histories, theirs.sender
     held = known.held.pop(sender, None)
     own = greeting_for(r, sender)
@@ -255,13 +259,13 @@ def handle_greeting(r: Raft, theirs: Greeting) -> StampedMessage | None:
             old_logs.learn(r, theirs.known)
     if theirs.wants_answer:
         r.messages.append(greeting_for(r, sender))
-    # It may be of a log that the sender had before.
+    # The held message may come from an earlier log of the sender.
     is_theirs = held is not None and held.stamp in (theirs.history.id, theirs.log_id)
     return held if is_theirs else None
 
 
 def _is_same_history(one: Greeting, other: Greeting) -> bool:
-    """Return whether two members may talk raft; both come to the same result."""
+    """Return whether two members may exchange raft messages. Both reach the same result."""
     first, second = one.history, other.history
     if first.id and second.id:
         return first.id == second.id
@@ -299,7 +303,7 @@ def _is_unknown(history: History) -> bool:
 def _is_renamed(own: Greeting, theirs: Greeting) -> bool:
     """Return whether a later leader has given this history another id.
 
-    That takes a leader that chose one and was lost before anybody else had stored it.
+    This happens only if a leader chose an id and was lost before any other member had stored it.
     """
     first, second = own.history, theirs.history
     return (
@@ -312,7 +316,7 @@ def _is_renamed(own: Greeting, theirs: Greeting) -> bool:
 
 
 def greeting_of_old_version(r: Raft, sender: NodeID) -> Greeting:
-    """Return what is known of a sender of version 0.1.0 or 0.2.0: it takes this member for one of its own."""
+    """Return the greeting to assume for a sender of version 0.1.0 or 0.2.0, which treats this member as a peer."""
     return Greeting(sender, r.node_id, 0, History(), 0, has_begun=True, lists_receiver=True)
 
 
@@ -330,7 +334,7 @@ def meet_old_version(r: Raft, sender: NodeID) -> bool:
 
 
 def may_remove(r: Raft, theirs: Greeting | None) -> bool:
-    """Return whether to believe a member that says that this one was removed; None = an old version says it."""
+    """Return whether to believe a claim that this member was removed. ``theirs`` is None for an old version."""
     if theirs is None or _is_same_history(greeting_for(r, theirs.sender), theirs):
         return True
     own, other = r.histories.state.history, theirs.history
@@ -369,7 +373,7 @@ def _is_surely_no_member(r: Raft, foreign: Foreign) -> bool:
 
 
 def _note_older(r: Raft, theirs: Greeting) -> None:
-    """Keep an empty log from founding. A founder need not do that: it refuses a log that it does not know."""
+    """Keep an empty log from bootstrapping. This is not needed if the sender is a founder: it refuses unknown logs."""
     if not r.leader and theirs.sender not in r.conf.voters:
         _yield_to(r, theirs)
 
@@ -411,7 +415,7 @@ def name_if_all_have_answered(r: Raft) -> None:
     history = known.state.history
     _enter(r, replace(history, id=r.options.history_id, term=r.term, logs=tuple(sorted(logs))))
     r.say(f"names the history {known.id:016x}")
-    # Before everything else: the others drop a message with an id that they do not know.
+    # Send the greetings first, because the peers drop messages with an unknown history id.
     r.messages[:0] = [greeting_for(r, peer) for peer in r.progress]
 
 

@@ -1,8 +1,8 @@
-"""Decides, by their silence, whether wal and apply of this node do their work.
+"""Decides whether this node's wal and apply are working, from how long they have been silent.
 
-Raft lives in a process of its own, so it can be well while the two that make a member useful are not: dead,
-stopped by a signal, stuck. Whatever they say shows that they live. One that has said nothing for a while is
-asked; one question at a time, so that a stopped process finds one, not a pile, when it wakes up.
+Raft runs in its own process, so it can be healthy while wal or apply is dead, stopped by a signal, or stuck. Any
+message from them shows that they are alive. An actor that has been silent for a while is probed. Only one probe is
+outstanding at a time, so that probes do not pile up for a stopped process.
 
 * apply never waits for a disk: silent for an election timeout, it counts as stuck. Only while its process
   works, as in the commit of a large deletion, does it have as long as wal.
@@ -13,7 +13,7 @@ asked; one question at a time, so that a stopped process finds one, not a pile, 
 
 Time is counted in ticks of this process: a pause of raft itself is not taken for the silence of others.
 
-Must never be used to decide what is durable or applied.
+Liveness must never be used to decide what is durable or applied.
 """
 
 from __future__ import annotations
@@ -33,19 +33,19 @@ class Silence:
     __slots__ = ("_ask_ticks", "is_asked", "ticks")
 
     def __init__(self, ask_ticks: Ticks) -> None:
-        """Begin as if it had just been heard; ask after ``ask_ticks``."""
+        """Start as if the neighbour had just been heard from; probe it after ``ask_ticks``."""
         self._ask_ticks = ask_ticks
         #: Ticks since the neighbour was last heard from.
         self.ticks: Ticks = 0
         self.is_asked = False
 
     def heard(self) -> None:
-        """Note that it has said something."""
+        """Record a message from the neighbour."""
         self.ticks = 0
         self.is_asked = False
 
     def restarted(self) -> None:
-        """Note a new process in its place, which was asked nothing and has yet to show that it works."""
+        """Record that the neighbour was restarted. The new process has not been probed or heard from yet."""
         self.is_asked = False
 
     def tick(self) -> bool:
@@ -57,14 +57,14 @@ class Silence:
 
 
 class Questions(NamedTuple):
-    """Whom to ask."""
+    """Which actors to probe."""
 
     wal: bool
     apply: bool
 
 
 class Liveness:
-    """The silences of wal and apply, and what follows from them."""
+    """Tracks how long wal and apply have been silent, and whether that makes the member unfit."""
 
     def __init__(self, *, silence_ticks_max: Ticks, unstable_ticks_max: Ticks) -> None:
         """Start with both just heard.
@@ -86,11 +86,11 @@ class Liveness:
     def unfit_reason(
         self, is_wal_stopped: Callable[[], bool], is_apply_busy: Callable[[], bool] = bool
     ) -> str:
-        """Return why this member cannot do a leader's work; empty = it can.
+        """Return why this member is unfit to lead; empty if it is fit.
 
         Args:
             is_wal_stopped: says whether the process of wal is stopped or gone; called only if wal is silent.
-            is_apply_busy: says whether the process of apply works; the same.
+            is_apply_busy: says whether the process of apply is working; called only if apply is silent.
         """
         if self.apply.ticks >= self._silence_ticks_max and (
             self.apply.ticks >= self._wal_ticks_max or not is_apply_busy()

@@ -1,6 +1,6 @@
 """The replicated log as one member sees it: terms, cursors, newest entries.
 
-Positions, in ascending order where all of them are apart::
+The cursors, in ascending order and shown for the case in which they all differ::
 
       snapshot_index   compacted up to here
             │   applied     reported by apply
@@ -10,11 +10,10 @@ Positions, in ascending order where all of them are apart::
     ────────┴──────┴──────┴───────┴────────────────┤
             .......[tail: entries in memory        ]
                                 ▲       ▲
-                             durable  handed       the own disk: has / was given
+                             durable  handed       synced by wal / sent to wal
 
-``durable`` and ``committed`` are independent: a leader commits through its followers' disks while
-its own is still busy, and a follower may apply what the leader says is committed while its own disk
-is.
+``durable`` and ``committed`` are independent. While a member's disk is still busy, a leader can commit through its
+followers' disks, and a follower can apply what the leader has committed.
 """
 
 from __future__ import annotations
@@ -40,7 +39,7 @@ class RaftLog:
         * Committed entries are never truncated (Raft §5.3, Leader Append-Only and Log Matching).
         * ``applied <= applying <= committed``, except just after a restart: apply may hold entries
           that this disk has lost; they come back from the leader and are not handed out again.
-        * The tail holds every entry behind ``min(durable, committed)`` written since the start.
+        * The tail holds every entry after ``min(durable, committed)`` written since the start.
     """
 
     __slots__ = (
@@ -68,7 +67,7 @@ class RaftLog:
         self.snapshot_index: Index = start.snapshot.index
         self.snapshot_term: Term = start.snapshot.term
         if start.first_index:
-            # The log reaches back behind the snapshot.
+            # The log still has entries from before the snapshot.
             assert start.first_index <= start.snapshot.index + 1, "the log has a gap"
             self.snapshot_index = start.first_index - 1
             self.snapshot_term = start.previous_term
@@ -78,13 +77,13 @@ class RaftLog:
         if self.last_index > self.snapshot_index:
             self.last_term = self._runs.term_at(self.last_index)
         self.tail = LogTail(start.tail, next_index=start.last_index + 1)
-        #: Beyond it, durable and committed entries leave the memory.
+        #: Size of the tail above which durable, committed entries are evicted from memory.
         self.tail_bytes_max = tail_bytes_max
-        #: Given to the wal up to here.
+        #: The last index that was handed to the wal.
         self.handed: Index = start.last_index
         #: Bytes appended since the wal was last given entries.
         self.unhanded_bytes = 0
-        #: Known to be on the own disk up to here.
+        #: The last index that is known to be durable on this member's disk.
         self.durable: Index = start.last_index
         self.committed: Index = self._initial_commit(start)
         self.applying: Index = start.applied_index
@@ -92,11 +91,11 @@ class RaftLog:
             # What is missing is compacted: the snapshot is loaded first.
             self.applying = start.snapshot.index
         self.applied: Index = start.applied_index
-        #: Follower: agrees with the leader's log up to here, durably or not; 0 = not known.
+        #: Index up to which a follower's log matches the leader's, whether durable or not; 0 if unknown.
         self.agreed: Index = 0
-        #: Bytes behind ``durable``.
+        #: Size of the entries after ``durable``.
         self.unstable_bytes = 0
-        #: Bytes behind ``committed``, as far as they are in memory.
+        #: Size of the in-memory entries after ``committed``.
         self.uncommitted_bytes = self._tail_bytes_after(self.committed)
         self.trim()
 
@@ -121,7 +120,7 @@ class RaftLog:
         return self.snapshot_index + 1
 
     def term_at(self, index: Index) -> Term | None:
-        """Return the term at ``index``, None if it is compacted or behind the end of the log."""
+        """Return the term at ``index``; None if the index is compacted or past the end of the log."""
         if index == self.last_index:
             return self.last_term
         if index > self.last_index or index < self.snapshot_index:
@@ -131,7 +130,7 @@ class RaftLog:
         return self._runs.term_at(index)
 
     def is_up_to_date(self, last_index: Index, last_term: Term) -> bool:
-        """Return whether a log that ends so is at least as up to date as this one (Raft §5.4.1)."""
+        """Return whether a log with this last entry is at least as up to date as this log (Raft §5.4.1)."""
         if last_term != self.last_term:
             return last_term > self.last_term
         return last_index >= self.last_index
@@ -140,10 +139,10 @@ class RaftLog:
         """Return the last position at or before ``index`` whose term is at most ``term``.
 
         Used on both sides of a refused append to skip a whole term at a time (Raft §5.3): whatever
-        lies behind that position cannot agree with a log that has ``term`` at ``index``.
+        lies after that position cannot agree with a log that has ``term`` at ``index``.
 
         Returns:
-            The position and its term. The snapshot's position, if everything behind it is excluded:
+            The position and its term. The snapshot's position, if everything after it is excluded:
             nothing is known before it. ``(index, 0)`` if ``index`` is compacted.
         """
         index = min(index, self.last_index)
@@ -157,7 +156,7 @@ class RaftLog:
         return all(self.term_at(entry.index) == entry.term for entry in entries)
 
     def take_unhanded(self) -> tuple[LogEntry, ...]:
-        """Return the entries that the wal was not given yet; now it counts as given them."""
+        """Return the entries that have not been handed to the wal, and mark them as handed."""
         self.unhanded_bytes = 0
         if self.handed == self.last_index:
             return ()
@@ -168,7 +167,7 @@ class RaftLog:
     # --- growing and shrinking ------------------------------------------------------------------
 
     def append(self, entries: Sequence[LogEntry]) -> None:
-        """Add ``entries`` right behind the end of the log."""
+        """Add ``entries`` at the end of the log."""
         if not entries:
             return
         assert entries[0].index == self.last_index + 1, "entries must follow the log"
@@ -187,7 +186,7 @@ class RaftLog:
     def try_merge(
         self, prev_index: Index, prev_term: Term, entries: Sequence[LogEntry]
     ) -> Index | None:
-        """Make the log agree with a leader's ``entries`` behind ``prev_index`` (Raft §5.3).
+        """Make the log agree with a leader's ``entries`` after ``prev_index`` (Raft §5.3).
 
         An existing suffix is removed only where it *conflicts*: an old, shorter message that
         arrives late must not take away what newer ones added.
@@ -210,7 +209,7 @@ class RaftLog:
         return last_new
 
     def _truncate_from(self, index: Index) -> None:
-        """Remove ``index`` and everything behind it, which a newer leader has replaced."""
+        """Remove ``index`` and everything after it, which a newer leader has replaced."""
         assert index > self.committed, f"entry {index} is committed and cannot be replaced"
         last_term = self.term_at(index - 1)
         assert last_term is not None
@@ -261,14 +260,14 @@ class RaftLog:
         return index
 
     def trim(self) -> None:
-        """Let durable and committed entries leave the memory if there are too many of them."""
+        """Evict durable, committed entries from memory if the tail is too large."""
         # An eighth of slack, so that the list is not shifted for every few entries.
         limit = self.tail_bytes_max
         if self.tail.bytes_total > limit + limit // 8:
             self.tail.trim(limit, through=min(self.durable, self.committed))
 
     def _tail_bytes_after(self, index: Index) -> int:
-        """Return the bytes of the entries in memory behind ``index``."""
+        """Return the bytes of the entries in memory after ``index``."""
         tail = self.tail
         low = min(max(index + 1, tail.first_index), tail.next_index)
         return entries_bytes(tail.slice(low, tail.next_index))
@@ -289,7 +288,7 @@ class RaftLog:
         return True
 
     def note_durable(self, index: Index, term: Term) -> bool:
-        """Note that the own disk has everything up to ``index``, whose term is ``term``.
+        """Note that this member's disk has everything up to ``index``, whose term is ``term``.
 
         Returns:
             Whether ``durable`` moved; it does not if the entry has been replaced meanwhile.

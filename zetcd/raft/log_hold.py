@@ -1,7 +1,7 @@
 """How much of its log a leader keeps for peers that it has sent a snapshot.
 
-A snapshot helps only together with the entries behind it. Were they released while it is on its way, because
-a newer checkpoint has come, its receiver would need that one as well, and under load the next, for ever::
+A snapshot is useful only together with the entries after it. If a newer checkpoint released those entries during
+the transfer, the receiver would need that checkpoint too, and under load it would never catch up::
 
     index      102            694          900
     ───────────┬──────────────┬────────────┤
@@ -23,7 +23,7 @@ if TYPE_CHECKING:
 
 
 def release_index(r: Raft) -> Index:
-    """Return up to where the log is dispensable: a snapshot stands for it, and no peer is held up by it."""
+    """Return the index up to which the log can be released: a snapshot covers it, and no peer needs it."""
     if r.snapshot is None:
         return 0
     held = [each.held_index for each in r.progress.values() if each.held_index]
@@ -31,6 +31,6 @@ def release_index(r: Raft) -> Index:
 
 
 def review(r: Raft) -> None:
-    """Once every election timeout, before the quorum is checked: let go of what nobody waits for."""
+    """Release the holds that no peer needs. Called once per election timeout, before the quorum check."""
     for progress in r.progress.values():
         progress.review_hold(r.log.committed)

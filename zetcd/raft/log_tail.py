@@ -10,7 +10,7 @@ if TYPE_CHECKING:
     from zetcd.messages.raft import LogEntry
     from zetcd.scalars import Index
 
-#: Counted for each entry beside its data: an empty entry is not free, in memory or on the wire.
+#: Overhead that is added to each entry's data, because even an empty entry takes memory and bandwidth.
 ENTRY_OVERHEAD_BYTES: Final = 32
 
 
@@ -45,7 +45,7 @@ class LogTail:
 
     @property
     def next_index(self) -> Index:
-        """One behind the last entry held."""
+        """The index after the last entry held."""
         return self.first_index + len(self._entries)
 
     def append(self, entries: Sequence[LogEntry], bytes_count: int) -> None:
@@ -61,7 +61,7 @@ class LogTail:
         return self._entries[low - first : high - first]
 
     def truncate_from(self, index: Index) -> None:
-        """Drop ``index`` and everything behind it; if nothing is left, continue at ``index``."""
+        """Drop ``index`` and everything after it; if nothing is left, continue at ``index``."""
         if index <= self.first_index:
             self.restart(index)
             return
@@ -76,7 +76,7 @@ class LogTail:
         self.first_index = next_index
 
     def trim(self, bytes_max: int, *, through: Index) -> None:
-        """Drop the oldest entries, none behind ``through``, until ``bytes_max`` are left."""
+        """Drop the oldest entries, none after ``through``, until ``bytes_max`` are left."""
         count = 0
         droppable = through - self.first_index + 1
         for entry in self._entries:

@@ -1,7 +1,7 @@
 """The entries that leave one member alone in its cluster, after the others are lost for good.
 
-No quorum agrees to them. They are written as if this member had been elected in a new term and had committed
-everything in its log: what was acknowledged may be at the end of it, and nobody else can say so any more.
+No quorum approves these entries. They are written as if this member had won a new term and committed its whole log:
+the last entries may have been acknowledged to clients, and no other member is left to confirm that.
 """
 
 from __future__ import annotations
@@ -24,7 +24,7 @@ from zetcd.scalars import Index, NodeID, Term
 
 
 def conf_after(conf: ConfState, entries: Iterable[LogEntry]) -> ConfState:
-    """Return the membership that ``entries`` make of ``conf``."""
+    """Return the membership that results from applying ``entries`` to ``conf``."""
     for entry in entries:
         if entry.type == EntryType.CONF_CHANGE:
             conf = next_conf_state(conf, decode_conf_change(entry.data))
@@ -32,7 +32,7 @@ def conf_after(conf: ConfState, entries: Iterable[LogEntry]) -> ConfState:
 
 
 def others(conf: ConfState, node_id: NodeID) -> tuple[NodeID, ...]:
-    """Return the members beside ``node_id``, sorted."""
+    """Return the members other than ``node_id``, sorted."""
     return tuple(each for each in sorted((*conf.voters, *conf.learners)) if each != node_id)
 
 
@@ -58,7 +58,7 @@ def alone(
     assert node_id in conf.voters or node_id in conf.learners, "it is no member"
     changes = [ConfChange(ConfChangeType.REMOVE_NODE, each) for each in others(conf, node_id)]
     if node_id in conf.learners:
-        # First, because the last voter cannot be removed.
+        # Promote the learner first, because the last voter cannot be removed.
         changes.insert(0, ConfChange(ConfChangeType.ADD_NODE, node_id))
     contents = [(EntryType.NORMAL, proposal)] if proposal else []
     contents += [(EntryType.CONF_CHANGE, encode(change)) for change in changes]

@@ -7,7 +7,7 @@ rather than when it is appended as in the thesis. What keeps this safe:
 * A leader proposes a change only after the one before it was committed and handed out, and after an
   entry of its own term was committed. So members differ by at most one change *from what is being
   committed*.
-* The old members commit nothing behind a change (`replication.maybe_commit`).
+* The old members commit nothing after a change (`replication.maybe_commit`).
 * A member that has the entry of a newer change in its log knows, even after a restart, that the older
   one is committed: the message that brought the entry said so, and `persistence` writes the commit
   index together with it. And nobody campaigns before it has applied what it knows to be committed.
@@ -35,7 +35,7 @@ if TYPE_CHECKING:
 #: ``decode_conf_change(bytes) -> ConfChange``.
 decode_conf_change = decoder_of(ConfChange).decode
 
-#: Changes after which other members are a majority.
+#: The types of change that alter the set of voters, and therefore the quorum.
 _OF_VOTERS: Final = frozenset({ConfChangeType.ADD_NODE, ConfChangeType.REMOVE_NODE})
 
 
@@ -58,8 +58,8 @@ def bootstrap_entries(members: Sequence[Member]) -> tuple[LogEntry, ...]:
 def next_conf_state(conf: ConfState, change: ConfChange) -> ConfState:
     """Return the membership after ``change``.
 
-    Total, so that every member comes to the same result whatever was proposed: what makes no sense
-    (removing the last voter, turning a voter into a learner) changes nothing.
+    The function accepts any change, so that every member reaches the same result whatever was proposed. An invalid
+    change (removing the last voter, demoting a voter) has no effect.
     """
     node = change.node_id
     voters = list(conf.voters)
@@ -104,11 +104,11 @@ def refusal(r: Raft, changes: Sequence[bytes]) -> RefusalReason | None:
 
 
 def _lacks_votes(r: Raft, change: ConfChange) -> bool:
-    """Return whether too few members could have a say after ``change``.
+    """Return whether too few members could vote after ``change``.
 
-    A new voter is recovering until this leader has admitted it (`recovery`), and until then the others must be enough
-    to elect one. So they must be there, and have acknowledged something to this leader. Two can do without
-    each other, but only as long as no other change of the voters is under way.
+    A new voter is recovering until this leader has admitted it (`recovery`). Until then, the other voters must be
+    able to elect a leader, so they must be reachable and must have acknowledged something to this leader. A cluster
+    of two voters is exempt, but only while no other change of the voters is in progress.
     """
     conf = r.conf
     counting = {
@@ -164,7 +164,7 @@ def _has_change(r: Raft, through: Index, matters: Callable[[ConfChange], bool]) 
     if low > through:
         return False
     if low < log.tail.first_index:
-        # Not in memory: assume the worst. Handing out continues, so this does not last.
+        # The entries are not in memory, so assume the worst. This ends as more entries are handed to apply.
         return True
     return any(
         entry.type == EntryType.CONF_CHANGE and matters(decode_conf_change(entry.data))
@@ -176,9 +176,9 @@ def apply_change(r: Raft, entry: LogEntry) -> None:
     """Let a committed change take effect, unless it is part of the membership already."""
     if entry.index <= r.conf_index:
         return
-    # Those who leave learn that they did, and the others that it is committed, from this message
-    # at the latest: afterwards the leader may be gone, or no longer talk to them. So it may not wait
-    # for company, as other news of commits may.
+    # This message is the last chance to tell the peers, including a removed one, that the change is committed:
+    # afterwards the leader may be gone, or may no longer talk to them. Unlike other commit updates, it must
+    # therefore not wait for the next entries.
     for progress in r.progress.values():
         progress.is_news_due = True
     replication.send_appends(r)
@@ -222,7 +222,7 @@ def _follow_conf(r: Raft) -> None:
         progress = old.get(peer)
         if progress is None:
             progress = r.new_progress(is_learner=is_learner)
-            # It has had no chance yet to be heard: the next check of the quorum must not miss it.
+            # The new peer has had no chance to respond yet, so the next quorum check must not count it as absent.
             progress.recent_active = True
         progress.is_learner = is_learner
         r.progress[peer] = progress

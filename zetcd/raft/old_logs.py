@@ -1,4 +1,4 @@
-"""Keeps a log from counting if another member knows that it has forgotten something.
+"""Excludes a log from quorums if another member knows that the log has lost state.
 
 A disk that was not mounted at one start comes back with a log that a newer one has *superseded*. A disk that was
 set back to a copy lacks entries that it had acknowledged. Neither can see that by itself. So the members tell each
@@ -7,9 +7,9 @@ other what they know of everybody's log (`KnownLogs`), and store it beside their
     admitted        n3: 41      the newest log of n3 counts since index 41 or later
     acknowledged    n3: 900     n3 has had the committed entry 900 on its disk
 
-Every message says since which index its sender's log counts. One of a superseded log is dropped, and answered with
-a `Greeting`. A log that learns that it is *outdated*, in either way, is recovering until a leader has admitted it,
-like a new one (`recovery`). It keeps its entries.
+Every message carries the index from which its sender's log counts. A message from a superseded log is dropped, and
+answered with a `Greeting`. A log that learns that it is *outdated*, in either way, keeps its entries. Like a new
+log, it is recovering until a leader has admitted it (`recovery`).
 
 ``admitted`` is exact. A leader sends it with every entry until the peer has one that is newer than the record, and
 admits a log only when a majority of the others has such an entry. ``acknowledged`` is a hint that may be old.
@@ -57,19 +57,19 @@ class OldLogs:
         known = start.history.known
         self.admitted: dict[NodeID, Index] = dict(known.admitted)
         self.acknowledged: dict[NodeID, Index] = dict(known.acknowledged)
-        #: Sent in this member's messages; 0 while it is recovering.
+        #: The index from which this log counts, as sent in this member's messages; 0 while it is recovering.
         self.counts_since: Index = 0
         #: Leader: a peer that has the entry at this index has ``admitted`` too.
         self.record_index: Index = 0
-        #: What the log says of itself while it is outdated. Only the file beside it changes: a log of version
-        #: 0.1.0 can hold no `Life`.
+        #: The `Life` stored in the log, kept here while the log is outdated. Only the history file records that
+        #: state, because a log of version 0.1.0 cannot hold a `Life`.
         self.own_life: Life = start.life
         self.to_store = known.acknowledged
         self.next_store: Ticks = 0
 
 
 def start(r: Raft) -> None:
-    """Continue as before the restart. A log that an earlier version has made count, counts since now."""
+    """Restore the state from before the restart. A log admitted by an earlier version counts from its commit index."""
     state = r.histories.state
     if state.is_outdated:
         _recover(r)
@@ -100,7 +100,7 @@ def would_be_outdated(r: Raft, counts_since: Index) -> bool:
 
 
 def known(r: Raft) -> KnownLogs | None:
-    """Return what this member tells others."""
+    """Return this member's knowledge of the members' logs, for sending to peers."""
     if not r.histories.stamp:
         return None
     logs = r.old_logs
@@ -121,13 +121,13 @@ def _pairs(indexes: dict[NodeID, Index]) -> tuple[tuple[NodeID, Index], ...]:
 
 
 def record_admission(r: Raft, peer: NodeID, index: Index) -> None:
-    """Supersede every log of ``peer`` that counts since less than ``index``, from the leader's next entry on."""
+    """Supersede every log of ``peer`` that began to count before ``index``, from the leader's next entry on."""
     _note_admitted(r, ((peer, index),))
     r.old_logs.record_index = r.log.last_index + 1
 
 
 def record_acknowledged(r: Raft) -> None:
-    """Note which committed entries the members have on their disks, as their leader."""
+    """Record on the leader which committed entries each member has on its disk."""
     committed = r.log.committed
     members = (r.node_id, *r.progress)
     pairs = [(each, min(recovery.counted_index(r, each), committed)) for each in members]
@@ -150,7 +150,7 @@ def tick(r: Raft) -> None:
 
 
 def learn(r: Raft, theirs: KnownLogs) -> None:
-    """Take what another member of this history knows, and stop counting if it knows better."""
+    """Merge another member's knowledge of the logs, and start recovering if it shows that this log is outdated."""
     if not r.histories.stamp:
         return
     _note_admitted(r, theirs.admitted)
@@ -160,7 +160,7 @@ def learn(r: Raft, theirs: KnownLogs) -> None:
 
 
 def hears_candidate(r: Raft, m: PreVote | Vote) -> bool:
-    """Take what a candidate knows; return whether to answer. One that has lost entries is told so instead."""
+    """Merge a candidate's knowledge; return whether to answer. A candidate that lost entries is told so instead."""
     if m.known is None:
         return True
     learn(r, m.known)
@@ -195,7 +195,7 @@ def _merge(r: Raft, own: dict[NodeID, Index], pairs: Iterable[tuple[NodeID, Inde
 
 
 def _is_removed(r: Raft, member: NodeID, index: Index) -> bool:
-    """Return whether a member that was one at ``index`` is none any more."""
+    """Return whether a node that was a member at ``index`` has since been removed."""
     is_listed = member in r.conf.voters or member in r.conf.learners
     return index < r.conf_index and not is_listed and member != r.node_id
 
@@ -205,7 +205,7 @@ def _become_outdated(r: Raft) -> None:
     r.histories.state = replace(r.histories.state, counts_since=0, is_outdated=True)
     r.become_follower(r.term, 0 if r.is_leader else r.leader)
     r.read_only.has_heard_leader = False
-    # They would leave as those of a recovering member, which nobody checks.
+    # Drop the queued messages: they would be stamped as a recovering member's, which no receiver checks.
     r.messages.clear()
     r.persistence.responses.clear()
     _recover(r)

@@ -1,4 +1,4 @@
-"""What a raft core is started with: fixed options, and what its disk remembers."""
+"""The inputs with which a raft core starts: fixed options, and the state recovered from disk."""
 
 from __future__ import annotations
 
@@ -45,7 +45,7 @@ class RaftOptions:
     #: A leader that hears no quorum for an election timeout steps down; voters that hear a leader
     #: ignore candidates (thesis §6.2 and §4.2.3).
     check_quorum: bool = True
-    #: A leader hands over to a fit voter with a higher one (`priority`).
+    #: This member's leader priority. A leader hands over to a fit voter with a higher priority (`priority`).
     priority: int = 0
     #: Start value of ``election_elapsed``: a restarted member need not wait the whole timeout.
     initial_election_elapsed: Ticks = 0
@@ -56,7 +56,7 @@ class RaftOptions:
     append_bytes_max: int = 1 * _MIB
     #: `Append` messages with entries that one peer may leave unanswered.
     inflight_messages_max: int = 256
-    #: A peer or the own wal that has left this many messages unanswered gets fewer and larger ones.
+    #: A peer or the local wal that has left this many messages unanswered gets fewer and larger ones.
     paced_messages_min: int = 1024
     #: Bytes of entries that one peer may leave unanswered; also bounds a follower's unstable log.
     inflight_bytes_max: int = 16 * _MIB
@@ -70,9 +70,9 @@ class RaftOptions:
     #: Bytes of entries of the leader not yet durable on its own disk; beyond it proposals are
     #: refused and leadership is handed over.
     unstable_bytes_max: int = 64 * _MIB
-    #: Writes handed to the own wal and not confirmed; beyond it, as for bytes.
+    #: Limit on unconfirmed writes to the local wal. Exceeding it has the same effect as `unstable_bytes_max`.
     unstable_writes_max: int = 8192
-    #: How long a write may wait for the own disk; beyond it leadership is handed over.
+    #: How long a write may wait for the local disk before leadership is handed over.
     unstable_ticks_max: Ticks = 100
     #: Bytes of durable and committed entries kept in memory; older ones are read by `LogRead`.
     log_tail_bytes_max: int = 32 * _MIB
@@ -81,8 +81,8 @@ class RaftOptions:
     apply_lag_entries_max: int = 5000
     #: ReadIndex requests, own and forwarded, that may wait for their answer.
     reads_waiting_max: int = 4096
-    #: News of a commit wait for the next entries, or the next tick, unless a client at the peer waits
-    #: for them: spares every idle follower a turn for each commit.
+    #: Defer commit updates until the next entries or the next tick, unless a client of the peer waits for them.
+    #: This saves every idle follower a turn for each commit.
     defers_news: bool = False
     #: Random: the id that this core gives its history if it leads one that has none. 0 = it neither names
     #: a history nor stamps its messages, like versions 0.1.0 and 0.2.0.
@@ -91,7 +91,7 @@ class RaftOptions:
     started_ms: int = 0
 
     def __post_init__(self) -> None:
-        """Refuse what cannot work."""
+        """Validate the options."""
         rules = (
             ("node_id must not be 0", self.node_id > 0),
             ("heartbeat_ticks must be at least 1", self.heartbeat_ticks >= 1),
@@ -121,7 +121,7 @@ class RaftOptions:
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class RaftStart:
-    """What recovery found, from which a core is built; `of` joins the two halves."""
+    """The recovered state from which a core is built. `of` combines the states of wal and apply."""
 
     hard_state: HardState = field(default_factory=HardState)
     #: The newest checkpoint that the log has marked; index 0 = none, the log is whole.
@@ -148,7 +148,7 @@ class RaftStart:
     missing_index: Index = 0
     #: Which log this is, and whether it may count.
     life: Life = field(default_factory=Life)
-    #: Which history it belongs to.
+    #: The history to which the log belongs.
     history: HistoryState = field(default_factory=HistoryState)
 
     @staticmethod

@@ -69,9 +69,9 @@ class Persistence:
         self.confirmed_count = 0
         #: ... and the number of the one with the newest term, vote or `Life`.
         self.state_at_count = 0
-        #: The commit index must become durable, at least this one, even if nothing else is to be written.
+        #: The lowest commit index that must become durable, even if there is nothing else to write.
         self.commit_wanted: Index = 0
-        #: Messages with answers only, which the wal does not confirm, since its last confirmation.
+        #: Number of response-only messages since the wal's last confirmation. The wal does not confirm those.
         self.answers_count = 0
         #: Answers for the next `StorageAppend`.
         self.responses: list[PeerMessage] = []
@@ -81,7 +81,7 @@ class Persistence:
         self.snapshot_index: Index = 0
 
     def has_new_state(self, r: Raft) -> bool:
-        """Whether term, vote or `Life` differ from what the wal was given, or a commit has to be."""
+        """Whether the term, vote or `Life` has changed since the last write, or the commit index must be written."""
         handed = self.handed_state
         return self._has_new_term(r) or handed.commit < self.commit_wanted
 
@@ -95,7 +95,7 @@ class Persistence:
         )
 
     def is_state_durable(self, r: Raft) -> bool:
-        """Whether the current term and vote are on the disk, and that this member may have a say."""
+        """Whether the current term, the vote and this member's admission are durable."""
         return self.confirmed_count >= self.state_at_count and not self._has_new_term(r)
 
     def check(self, r: Raft) -> None:
@@ -120,7 +120,7 @@ def send_when_durable(r: Raft, message: PeerMessage) -> None:
 
 
 def send_answer(r: Raft, message: PeerMessage) -> None:
-    """Send an answer that promises nothing but reveals the term: at once if that is durable."""
+    """Send a response that only reveals the term, as soon as the term is durable."""
     if r.persistence.is_state_durable(r):
         r.messages.append(message)
     else:
@@ -161,11 +161,11 @@ def take_storage_append(r: Raft) -> StorageAppend | None:
     entries = log.take_unhanded()
     snapshot, disk.snapshot = disk.snapshot, None
     hard_state = _take_hard_state(r, has_company=bool(entries) or snapshot is not None)
-    # A new `Life` is a new state, so there is a hard state beside it.
+    # A new `Life` counts as new state, so it is always written with a hard state.
     life = r.life if r.life is not disk.handed_life else None
     history_state = r.histories.state if r.histories.state is not disk.handed_history else None
     if entries or hard_state is not None or snapshot is not None:
-        # First, so that this core knows what is durable before it steps its own vote.
+        # The confirmation goes first, so that this core knows what is durable before it steps its own vote.
         disk.responses.insert(0, _confirmation(r, snapshot))
         disk.handed_count += 1
         is_new_pair = hard_state is not None and _pair(hard_state) != _pair(disk.handed_state)
@@ -183,17 +183,17 @@ def take_storage_append(r: Raft) -> StorageAppend | None:
 
 
 def _pair(state: HardState) -> tuple[Term, NodeID]:
-    """Return what a promise may depend on."""
+    """Return the term and the vote: the parts of the hard state on which a response may depend."""
     return state.term, state.vote
 
 
 def _take_hard_state(r: Raft, *, has_company: bool) -> HardState | None:
     """Return the hard state if it has to be written.
 
-    The commit index is a hint that saves some waiting after a restart. It is written beside other
-    things, and the reason for an fdatasync of its own only by rule 4. *With entries it must be*: an
-    entry that changes the configuration is only ever proposed once the one before it is committed, and
-    a member that has the newer entry on disk has to know that after a restart (see `membership`).
+    The commit index is a hint that saves some waiting after a restart. It is written along with other state, and
+    causes an fdatasync of its own only under rule 4. It *must* accompany entries: a configuration change is
+    proposed only once the previous one is committed, and a member that has the newer entry on disk must still know
+    that after a restart (see `membership`).
     """
     disk = r.persistence
     commit = r.log.committed
@@ -203,20 +203,20 @@ def _take_hard_state(r: Raft, *, has_company: bool) -> HardState | None:
 
 
 def _confirmation(r: Raft, snapshot: SnapshotMetadata | None) -> StorageAppendResp:
-    """Return the message by which the wal tells this core that it is done so far."""
+    """Return the message with which the wal confirms all writes so far to this core."""
     log = r.log
     snapshot_index = snapshot.index if snapshot is not None else 0
     if log.durable == log.last_index:
         return StorageAppendResp(r.node_id, r.node_id, r.term, snapshot_index=snapshot_index)
-    # The whole log, not only this message's entries: after a change of term the answers to older
-    # messages no longer count, so the first message of the new term speaks for them.
+    # Confirm the whole log, not only this message's entries. After a change of term, confirmations of older
+    # messages are ignored, so the first message of the new term must cover them.
     return StorageAppendResp(
         r.node_id, r.node_id, r.term, log.last_index, log.last_term, snapshot_index
     )
 
 
 def handle_storage_append_resp(r: Raft, m: StorageAppendResp) -> None:
-    """Note that the own disk has taken something; only now a leader counts itself."""
+    """Record that a local write is durable. Only then does a leader count itself towards the quorum."""
     disk = r.persistence
     if m.sender != r.node_id or disk.confirmed_count >= disk.handed_count:
         return

@@ -8,7 +8,7 @@ Worked example, with an election timeout of 1 s: A has priority 1, B and C have 
 A comes back, catches up, and keeps up for 10 s: B hands over. If B is elected again within half an hour, it
 waits for 20 s, then for 40 s. So a member that fails whenever it leads causes few elections.
 
-Must never have a say in who campaigns, or whom a vote is given to.
+Priorities must never affect who campaigns, or who receives a vote.
 """
 
 from __future__ import annotations
@@ -33,7 +33,7 @@ _CHOSEN_TIMEOUTS: Final = 600
 
 
 class Preference:
-    """What keeps this member from handing over to a higher priority."""
+    """The state that delays a transfer to a member with a higher priority."""
 
     __slots__ = (
         "chosen_term",
@@ -45,8 +45,8 @@ class Preference:
     )
 
     def __init__(self) -> None:
-        """Start with nothing that does."""
-        #: An administrator chose this member to lead that term; it stays until that tick.
+        """Start without any delay."""
+        #: The term that an administrator chose this member to lead, and the tick until which it keeps leading.
         self.chosen_term: Term = 0
         self.chosen_until: Ticks = 0
         #: Leader: an administrator named the target of the transfer under way.
@@ -54,12 +54,12 @@ class Preference:
         #: Recent transfers to a higher priority; they count until the tick ``forget_at``.
         self.doublings = 0
         self.forget_at: Ticks = 0
-        #: The target of the last one, until the actor has logged it; 0 = none.
+        #: The target of the last such transfer, until the actor has logged it; 0 = none.
         self.yielded_to: NodeID = 0
 
 
 def offered(r: Raft) -> int:
-    """Return the priority that this follower names: none if its disk would drag out its election."""
+    """Return the priority that this follower advertises; 0 if its disk would slow down its election."""
     return r.options.priority if fitness.is_fit(r) and not r.fitness.was_write_slow else 0
 
 

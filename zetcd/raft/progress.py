@@ -26,7 +26,7 @@ class ProgressState(IntEnum):
               rejected, or unreachable           transfer ended (or answer accepted: REPLICATE)
     """
 
-    #: Where the logs agree is not known: one message, then wait for its answer or a heartbeat's.
+    #: The match index is unknown. The leader sends one message, then waits for its response or a heartbeat response.
     PROBE = 0
     #: The logs agree up to ``next_index - 1`` unless messages were lost: send ahead of the answers.
     REPLICATE = 1
@@ -86,13 +86,13 @@ class Progress:
         #: First index of the next message.
         self.next_index = next_index
         self.state = ProgressState.PROBE
-        #: Highest commit index told to the peer in this state; only spares messages.
+        #: Highest commit index sent to the peer in this state. It only serves to avoid redundant messages.
         self.sent_commit: Index = 0
-        #: A client there waits for the commit of everything up to here (it was forwarded) ...
+        #: The last index that the peer forwarded; one of its clients waits for that entry to commit.
         self.awaited_index: Index = 0
-        #: ... or for every commit (it is watched).
+        #: The peer has watchers, which wait for every commit.
         self.is_awaited = False
-        #: Deferred news of a commit are old enough.
+        #: A deferred commit update is now due.
         self.is_news_due = False
         #: No entries have been sent since the last tick.
         self.is_turn_due = False
@@ -100,7 +100,7 @@ class Progress:
         self.recent_active = False
         #: The peer reports that it is fit to lead (`fitness`).
         self.is_fit = True
-        #: The priority that it names. The next four fields are kept only while that is not 0 (`priority`).
+        #: The priority that the peer advertises. The next four fields are kept only while it is not 0 (`priority`).
         self.priority = 0
         #: The peer has everything that the leader had at this tick; None if no such tick is known.
         self.caught_up_at: Ticks | None = None
@@ -110,13 +110,13 @@ class Progress:
         #: The tick since which the peer has been fit and has kept up.
         self.steady_since: Ticks = 0
         self.is_learner = is_learner
-        #: Id of the peer's log as long as that is recovering; 0 = it counts. See `zetcd.raft.recovery`.
+        #: Id of the peer's log while it is recovering; 0 once it counts. See `zetcd.raft.recovery`.
         self.recovering_log_id = 0
         #: Index at which the peer's recovering log has everything that an older log of the peer can have promised.
         self.admission_index: Index = 0
         #: `admission_index` is the second such entry: it follows the record that supersedes the peer's older logs.
         self.is_recorded = False
-        #: PROBE only: the one message is under way.
+        #: The probe has been sent and not answered; used only in PROBE.
         self.is_probe_sent = False
         #: A heartbeat was answered while something is unacknowledged: send a message, even an empty
         #: one to a full window, which finds out whether messages were lost.
@@ -129,11 +129,11 @@ class Progress:
         self.wanted_snapshot: Index = 0
         #: The snapshot that was offered last.
         self.offered: SnapshotMetadata | None = None
-        #: Entries above it are kept for the peer, which was sent a snapshot; 0 = none are.
+        #: Index after which entries are kept for a peer that was sent a snapshot; 0 if none are kept.
         self.held_index: Index = 0
-        #: What it must have by the end of this period to count as caught up; 0 = not yet set.
+        #: Index that the peer must reach by the end of this period to count as caught up; 0 = not yet set.
         self.held_goal: Index = 0
-        #: Periods in which it was not heard while something was held for it.
+        #: Consecutive periods in which the peer was silent while entries were held for it.
         self.silent_periods = 0
         self.inflights = inflights
 
@@ -159,7 +159,7 @@ class Progress:
 
     def become_probe(self) -> None:
         """Find out again where the logs agree, at first just above ``match_index``."""
-        # After a snapshot that the peer may have installed, the point to try is the one behind it.
+        # The peer may have installed the snapshot, so probe at the index after it.
         after_snapshot = self.pending_snapshot + 1
         self._enter(ProgressState.PROBE)
         self.next_index = max(self.match_index + 1, after_snapshot)
@@ -179,7 +179,7 @@ class Progress:
         self.sent_commit = snapshot_index
 
     def maybe_update(self, index: Index) -> bool:
-        """Note that the peer has everything up to ``index``; return whether that is news."""
+        """Record that the peer has everything up to ``index``; return whether the match index advanced."""
         if index <= self.match_index:
             return False
         self.match_index = index
@@ -189,7 +189,7 @@ class Progress:
         return True
 
     def maybe_decrease_to(self, rejected_index: Index, probe_index: Index) -> bool:
-        """Step back after the peer refused entries behind ``rejected_index``.
+        """Step back after the peer refused entries after ``rejected_index``.
 
         Args:
             rejected_index: the ``prev_index`` of the refused message.
@@ -207,7 +207,7 @@ class Progress:
         if self.next_index - 1 != rejected_index or self.state is ProgressState.SNAPSHOT:
             return False
         if rejected_index <= self.match_index:
-            # It has acknowledged what it refuses. Asking the same again must wait for a heartbeat.
+            # The follower rejected an index that it had already acknowledged. Retry only after a heartbeat.
             return False
         self.next_index = max(min(rejected_index, probe_index + 1), self.match_index + 1)
         self.sent_commit = min(self.sent_commit, self.next_index - 1)
@@ -222,10 +222,10 @@ class Progress:
         self.silent_periods = 0
 
     def review_hold(self, committed: Index) -> None:
-        """Once a period: let go if the peer has caught up, or was silent for too long.
+        """Release the hold if the peer has caught up or has been silent for too long. Called once per period.
 
-        Caught up is who has by the end of a period what was committed when it began, as in the last of
-        the rounds in which a new server catches up (thesis §4.2.1).
+        A peer has caught up if, at the end of a period, it has everything that was committed at the start. The
+        thesis uses the same test for a new server's last catch-up round (§4.2.1).
         """
         if not self.held_index:
             return

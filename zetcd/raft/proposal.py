@@ -16,7 +16,7 @@ if TYPE_CHECKING:
 
 
 def propose(r: Raft, proposals: Sequence[tuple[EntryType, bytes]]) -> RefusalReason | None:
-    """Append or forward ``proposals``, all or none; return why not, None if taken."""
+    """Append or forward ``proposals``, all or none. Return the reason for a refusal, or None."""
     if r.leader == 0:
         return RefusalReason.NO_LEADER
     if not r.is_leader:
@@ -31,8 +31,8 @@ def propose(r: Raft, proposals: Sequence[tuple[EntryType, bytes]]) -> RefusalRea
 
 
 def handle_forward_proposal(r: Raft, m: ForwardProposal) -> None:
-    """Take the proposals of a follower; if that is not possible its proposer's deadline decides."""
-    # Not passed on: a proposal travels one hop, so that it cannot run in circles.
+    """Append a follower's proposals. If they are refused, they are dropped and their proposer times out."""
+    # A proposal is forwarded only once, so that it cannot circulate.
     refusal = _refusal(r, m.proposals) if r.is_leader else RefusalReason.NO_LEADER
     if refusal is not None:
         r.drop(refusal)
@@ -50,7 +50,7 @@ def _refusal(r: Raft, proposals: Sequence[tuple[EntryType, bytes]]) -> RefusalRe
     log = r.log
     options = r.options
     bytes_count = sum(len(data) + ENTRY_OVERHEAD_BYTES for _, data in proposals)
-    # A proposal larger than the limit is taken when there is nothing else, or it never would be.
+    # An oversized proposal is accepted when nothing else is pending; otherwise it could never be accepted.
     if (
         log.uncommitted_bytes
         and log.uncommitted_bytes + bytes_count > options.uncommitted_bytes_max
@@ -68,7 +68,7 @@ def _refusal(r: Raft, proposals: Sequence[tuple[EntryType, bytes]]) -> RefusalRe
 
 
 def append_entries(r: Raft, proposals: Sequence[tuple[EntryType, bytes]]) -> None:
-    """Put ``proposals`` behind the end of the leader's log (Raft §5.3)."""
+    """Append ``proposals`` to the leader's log (Raft §5.3)."""
     log = r.log
     term = r.term
     first = log.last_index + 1

@@ -21,7 +21,7 @@ class VoteResult(IntEnum):
 
 
 def majority(voters_count: int) -> int:
-    """Return how many of ``voters_count`` are a majority; 1 for none, so that none never is."""
+    """Return the size of a majority of ``voters_count``. It is 1 for no voters, so an empty set is no majority."""
     return voters_count // 2 + 1
 
 

@@ -1,4 +1,4 @@
-"""The state of one member, its changes of role, its clock, and who handles what.
+"""The state of one member, its role transitions, its clock, and the dispatch of messages.
 
 The rules themselves are free functions over `Raft`, one module for each family of messages. None of
 them sends or stores anything: they append to the outboxes of `Raft`, which `RawNode.ready` empties.
@@ -70,7 +70,7 @@ if TYPE_CHECKING:
 
 M = TypeVar("M", bound=PeerMessage)
 
-#: Asked many times in a turn; compiled code holds a constant, and would look the member of an enumeration up.
+#: Used many times in a turn. Compiled code holds a constant directly, but would have to look up an enum member.
 _LEADER: Final = Role.LEADER
 
 
@@ -160,14 +160,14 @@ class Raft:
         self.open_changes: list[Index] = []
 
         # --- clock ---
-        #: Ticks since the leader was heard or a vote given; of a leader, since a quorum check or a transfer.
+        #: Ticks since the last message from the leader or granted vote; on a leader, since a quorum check or transfer.
         self.election_elapsed: Ticks = options.initial_election_elapsed
         self.heartbeat_elapsed: Ticks = 0
         #: Drawn again at every change of role or term, so that split votes do not repeat (§5.2).
         self.election_timeout: Ticks = self._draw_election_timeout()
-        #: Waited beyond ``election_timeout``, for a member that has the better log; see `election`.
+        #: Extra ticks to wait after ``election_timeout``, in favour of a member with a better log; see `election`.
         self.deference: Ticks = 0
-        #: Candidate only: answers so far, the own one included once it counts.
+        #: A candidate's votes so far, including its own once that counts.
         self.votes: dict[NodeID, bool] = {}
 
         # --- leader ---
@@ -222,7 +222,7 @@ class Raft:
 
     @property
     def is_alone(self) -> bool:
-        """Whether this member is the only voter: there is nobody whose silence could mean anything."""
+        """Whether this member is the only voter, and so has no other member to wait for."""
         return self.conf.voters == (self.node_id,)
 
     # --- changes of role ------------------------------------------------------------------------
@@ -249,7 +249,7 @@ class Raft:
         self.histories.answers = {}
 
     def set_leader(self, leader: NodeID) -> None:
-        """Note who leads; reads that wait for another leader's word are refused."""
+        """Record the leader. If it has changed, refuse the reads that are waiting."""
         if leader != self.leader:
             read_only.refuse_all(self)
             self.leader = leader
@@ -384,8 +384,8 @@ def tick(r: Raft) -> None:
         if not fitness.holds_back(r) and r.persistence.is_state_durable(r):
             election.campaign_by_timeout(r)
         if r.role is Role.FOLLOWER:
-            # Not allowed to, or held back. A leader that was not heard for a whole timeout is not protected
-            # any more from those who may: this vote may be the one that they need.
+            # The member may not campaign, or has held back. It forgets the silent leader, so that it no longer
+            # ignores other candidates, which may need its vote.
             r.set_leader(0)
 
 
@@ -393,7 +393,7 @@ def tick(r: Raft) -> None:
 
 
 def _row(kind: type[M], handler: Callable[[Raft, M], None]) -> tuple[type, Handler]:
-    """Return one row of the table; the only place that trusts kind and handler to fit."""
+    """Return one row of `HANDLERS`. This is the only place that casts a handler's message type."""
     return kind, cast("Handler", handler)
 
 

@@ -1,4 +1,4 @@
-"""The face of the core: the verbs an actor calls, and `Ready` as the only output.
+"""The public interface of the core: the methods that an actor calls, and `Ready` as the only output.
 
 Nothing here waits, and nothing takes effect outside the core before `ready` is called. One caller,
 one thread: feed any number of inputs, then call `ready` once and carry out what it says.
@@ -75,7 +75,7 @@ class RawNode:
     # --- inputs ---------------------------------------------------------------------------------
 
     def step(self, message: PeerMessage) -> None:
-        """Consume a message of a peer, or a response of the own wal addressed to this node."""
+        """Consume a message from a peer, or a response from the local wal that is addressed to this node."""
         step(self._raft, message)
 
     def tick(self) -> None:
@@ -161,14 +161,14 @@ class RawNode:
         """Whether ``offer`` continues this log; if that is not known yet, the leader will offer again."""
         r = self._raft
         is_admitted = self.history.divergence is None and history.admits(r, offer)
-        # It must not be stepped later, without its bytes.
+        # Do not hold the offer: it must not be stepped later, when the snapshot has not been fetched.
         r.histories.held.pop(offer.sender, None)
         if is_admitted:
             divergence.check_offer(r, offer)
         return is_admitted and self.history.divergence is None
 
     def needs_snapshot(self, snapshot: SnapshotMetadata) -> bool:
-        """Whether the bytes of ``snapshot`` must be at hand before its `InstallSnapshot` is stepped."""
+        """Whether ``snapshot`` must be fetched before its `InstallSnapshot` is stepped."""
         r = self._raft
         return follower.needs_snapshot(r, snapshot) or refill.is_wanted(r, snapshot)
 
@@ -179,11 +179,11 @@ class RawNode:
 
     @property
     def has_no_source(self) -> bool:
-        """Whether it waits for one in vain, because this member is the only voter."""
+        """Whether apply waits for a snapshot that cannot arrive, because this member is the only voter."""
         return refill.has_no_source(self._raft)
 
     def checkpoint_due(self) -> Index:
-        """Return the index from which on a peer waits for a checkpoint of this leader; 0 = none does."""
+        """Return the minimum index of the checkpoint that a peer awaits from this leader; 0 if no peer waits."""
         return refill.checkpoint_due(self._raft)
 
     def report_snapshot(self, peer: NodeID, *, is_ok: bool) -> None:
@@ -191,7 +191,7 @@ class RawNode:
         replication.report_snapshot(self._raft, peer, is_ok=is_ok)
 
     def snapshot_failed(self, offer: InstallSnapshot) -> None:
-        """Note that an offered snapshot could not be had: the leader hears of it."""
+        """Tell the leader that the snapshot that it offered could not be fetched."""
         follower.refuse_snapshot(self._raft, offer)
 
     def snapshot_available(self, snapshot: SnapshotMetadata) -> None:
@@ -202,12 +202,12 @@ class RawNode:
         """Forget the log up to ``index``, as far as it is applied and covered by a known snapshot.
 
         Returns:
-            Up to where the log is forgotten now.
+            The index up to which the log is now compacted.
         """
         return replication.compact_log(self._raft, index)
 
     def release_index(self) -> Index:
-        """Return up to where the log may be released on disk, and then be compacted (`log_hold`)."""
+        """Return the index up to which the log may be released on disk, and then compacted (`log_hold`)."""
         return log_hold.release_index(self._raft)
 
     # --- outputs --------------------------------------------------------------------------------
@@ -245,7 +245,7 @@ class RawNode:
             election.hand_over_if_due(r)
         read_only.start_round(r)
         replication.send_appends(r)
-        # Last: it takes the entries, the hard state and the responses that all of the above made.
+        # This comes last, because it collects the entries, hard state and responses from the steps above.
         append = persistence.take_storage_append(r)
         soft_state = self._changed_soft_state()
         if soft_state is not None:
@@ -282,7 +282,7 @@ class RawNode:
 
     @property
     def node_id(self) -> NodeID:
-        """The own id."""
+        """This member's id."""
         return self._raft.node_id
 
     @property
@@ -297,7 +297,7 @@ class RawNode:
 
     @property
     def role(self) -> Role:
-        """The own role."""
+        """This member's role."""
         return self._raft.role
 
     @property
@@ -311,7 +311,7 @@ class RawNode:
         return fitness.is_fit(self._raft)
 
     def unfit_reason(self) -> str:
-        """Return what of the core's own measurements speaks against it; empty = nothing."""
+        """Return why the core's measurements make this member unfit; empty if they do not."""
         return fitness.reason(self._raft)
 
     def take_preferred(self) -> NodeID:
@@ -332,12 +332,12 @@ class RawNode:
 
     @property
     def history(self) -> HistoryState:
-        """The own history, and an older one that lists this member."""
+        """This member's history, and an older one that lists this member."""
         return self._raft.histories.state
 
     @property
     def must_stop(self) -> bool:
-        """Whether the own history was founded empty beside an older one, and that is durable."""
+        """Whether this member has durably recorded that its history was bootstrapped empty despite an older one."""
         r = self._raft
         return history.must_stop(r) and r.persistence.is_state_durable(r)
 
@@ -367,17 +367,17 @@ class RawNode:
     def is_conf_settled(self) -> bool:
         """Whether apply has applied every configuration change that this member knows to be proposed.
 
-        Of a leader: there is none on its way, not even one of a leader before it.
+        On a leader this means that no change is in progress, not even one from an earlier leader.
         """
         r = self._raft
         return max(r.conf_index, r.pending_conf_index) <= r.log.applied
 
     def new_log(self) -> recovery.NewLog | None:
-        """Return what this member's log waits for before it may count, None if it does."""
+        """Return what this member's log waits for before it counts towards quorums; None if it already counts."""
         return recovery.new_log(self._raft)
 
     def status(self) -> CoreStatus:
-        """Return a picture of the whole core."""
+        """Return the status of the whole core."""
         r = self._raft
         log = r.log
         return CoreStatus(
@@ -434,7 +434,7 @@ def _drain_counts(counts: dict[RefusalReason, int]) -> tuple[tuple[RefusalReason
 
 
 def _peer_status(peer: NodeID, progress: Progress) -> PeerStatus:
-    """Return a picture of one peer."""
+    """Return the status of one peer."""
     return PeerStatus(
         node_id=peer,
         match_index=0 if progress.recovering_log_id else progress.match_index,

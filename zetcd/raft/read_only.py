@@ -36,7 +36,7 @@ if TYPE_CHECKING:
 class ReadRequest(NamedTuple):
     """One read that waits at the leader."""
 
-    #: The member that asked; the own id for reads of this node.
+    #: Id of the member that asked, which is this node for local reads.
     origin: NodeID
     context: int
 
