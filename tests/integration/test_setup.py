@@ -17,6 +17,7 @@ from zetcd.client.web import TlsOptions
 from zetcd.commands.main import main
 from zetcd.errors import AuthFailed, PermissionDenied, ZetcdError
 from zetcd.setup.host import Host
+from zetcd.setup.recovery import make_recovery_file
 from zetcd.setup.secret import read_secret
 from zetcd.setup.units import archiver_arguments
 
@@ -39,6 +40,7 @@ class Site:
         result = CliRunner().invoke(main, arguments, catch_exceptions=False)
         assert bool(result.exit_code) == bool(refusal), result.output
         assert refusal in result.output
+        return result.output
 
     def start(self, name):
         self.processes[name] = subprocess.Popen([*ZETCD, "supervise", f"{name}/config.toml"])
@@ -118,6 +120,11 @@ def test_the_first_recovery_file_restores_data_and_access_after_a_rotation(site)
     site.stop("a")
     site.archive("a")
 
+    foreign = site.directory / "foreign.secret"
+    make_recovery_file(Host.of(site.directory), foreign, "archive")
+    site.type("b", "init --restore foreign.secret", "the archive belongs to another cluster")
+    site.type("b", "init --restore recovery.secret --dry-run")
+    site.type("b", "init --restore recovery.secret --to-revision 99", "before revision 99")
     site.type("b", "init --restore recovery.secret")
     site.start("b")
     with site.client("b", "shop/client") as shop, site.client("b") as root:
@@ -130,6 +137,11 @@ def test_the_first_recovery_file_restores_data_and_access_after_a_rotation(site)
     with pytest.raises(AuthFailed), site.native_shop("b") as shop:
         shop.get(b"/shop/1")
     site.type("b", "grant shop --prefix /shop/", "as after a revocation")
+    # A second restore continues the restored cluster, and not the first one.
+    site.stop("b")
+    site.archive("b")
+    restored = read_secret(site.directory / "b/join.secret").cluster_id
+    assert f"of cluster {restored:016x}" in site.type("c", "init --restore recovery.secret")
 
 
 def test_members_join_and_one_is_replaced(site, tmp_path):

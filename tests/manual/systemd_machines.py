@@ -30,7 +30,7 @@ mkdir -p mnt/outside opt/zetcd
 mount --bind "$INSTALLATION" opt/zetcd
 pivot_root . mnt/outside
 umount -l /mnt/outside
-hostname "$NAME"
+echo "$NAME" >/etc/hostname
 mkdir "$HOME"
 cd /etc/systemd/system
 cp /lib/systemd/system/systemd-journald.{{service,socket}} .

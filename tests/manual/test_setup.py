@@ -234,6 +234,20 @@ def test_all_machines_are_lost_and_restored(site):
     assert site["node1"].run(f"{SHOP} get /shop/last --print-value-only") == "word\n"
 
 
+def test_new_machines_join_the_survivor_of_a_lost_quorum(site):
+    for name in MEMBERS[1:]:
+        site.new_machine(name)
+    site["node1"].run("""
+set -a; . /etc/zetcd/root.env; set +a
+systemctl stop zetcd
+zetcdutl force-new-cluster --data-dir /var/lib/zetcd/data
+systemctl start zetcd
+for node in node2 node3; do scp /etc/zetcd/join.secret $node:; done""")
+    deliver(site, site["node1"].path("/run"))
+    site.type(CHAPTERS["Start the cluster"][1:2])
+    site.assert_healthy()
+
+
 def test_an_archive_in_a_directory_with_an_awkward_name(site):
     site.type(CHAPTERS["Without root or systemd"])
     vault, archive = site["vault"], "'/srv/a b$c%d'"

@@ -14,6 +14,7 @@ from typing import Final
 
 from zetcd.client import Client, ClientOptions
 from zetcd.client.web import TlsOptions, parse_web_address
+from zetcd.config.urls import HostPort
 from zetcd.errors import ExitCode, NotConnected, ZetcdError
 from zetcd.keys import authority
 from zetcd.messages.cluster import Member
@@ -83,7 +84,9 @@ def _voters(secret: ClusterSecret) -> list[str]:
                 cause = f"it cannot list the members ({error})"
         causes.append(f"\n  {endpoint}: {cause}")
     raise SetupError(
-        f"no member that the secret names can be used:{''.join(causes)}", ExitCode.JOIN
+        f"no member that the secret names can be used:{''.join(causes)}\n"
+        "If these members are gone, copy join.secret from one that runs.",
+        ExitCode.JOIN,
     )
 
 
@@ -126,6 +129,8 @@ def why_unreachable(url: str, context: ssl.SSLContext) -> str:
     except socket.gaierror:
         return f"this machine cannot resolve {address.host}. Add it to DNS or /etc/hosts"
     except OSError as error:
+        if HostPort(address.host, address.port).is_loopback:
+            return f"{error.strerror or error}. Start that member; only its own machine can reach this address"
         return f"{error.strerror or error}. Start that member, or open port {address.port}"
     return ""
 

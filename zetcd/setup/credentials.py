@@ -16,6 +16,7 @@ from cryptography import x509
 from zetcd.config import Config
 from zetcd.keys import authority
 from zetcd.keys.authority import Subject, certificate_pem, common_name_of
+from zetcd.keys.encryption import KEY_FILE_VARIABLE
 from zetcd.setup.host import Host, Readers
 from zetcd.setup.report import SetupError
 from zetcd.setup.secret import DAY_SECONDS, Authority, ClusterSecret
@@ -64,6 +65,7 @@ def renew_certificates(host: Host, secret: ClusterSecret, config: Config, now: f
         if present is None or _is_outdated(present, fresh, now):
             host.write(path, certificate_pem(fresh).decode(), readers)
     profile = client_variables(config.advertise_client_urls[:1], host.directory, "root")
+    profile[KEY_FILE_VARIABLE] = config.encryption_key_file
     host.write(host.directory / "root.env", environment_text(profile), Readers.ADMINISTRATOR)
 
 

@@ -82,7 +82,7 @@ def _secret_to_use(host: Host, secret_file: Path) -> ClusterSecret:
             f"here, and move {host.directory} and the data directory away",
             ExitCode.DATA_DIR,
         )
-    # A machine that was off during a rotation catches up here; an old copy never takes keys back.
+    # An old copy must never undo a rotation.
     newer = max(earlier, given, key=recovery.Deposit.of)
     others = [each for each in given.endpoints + earlier.endpoints if each != earlier.endpoints[0]]
     # This machine comes last, because a learner cannot list the members.
