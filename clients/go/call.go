@@ -74,6 +74,7 @@ func (c *Client) call(ctx context.Context, request question, response Message) e
 		var e *Error
 		switch {
 		case err == nil:
+			c.adoptLogin(request, response)
 			return nil
 		case errors.Is(err, errNotSent):
 			if a.waitsForFence {
@@ -230,7 +231,7 @@ func (s *session) send(ctx context.Context, a *call) error {
 	c := s.client
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	for len(s.unsent) > unsentBytesMax && s.err == nil && ctx.Err() == nil {
+	for (len(s.unsent) > unsentBytesMax || s.learnerRefusal != nil) && s.err == nil && ctx.Err() == nil {
 		drained := s.drained
 		c.mu.Unlock()
 		select {
@@ -285,6 +286,7 @@ func (s *session) cancel(a *call, isOverdue bool) bool {
 	<-s.slots
 	s.appendFrame(frameHeader{kind: frameCancel, requestID: a.id}, nil)
 	s.abandon(a)
+	s.leaveLearner()
 	if isOverdue && s.lastAnswer.Before(a.sentAt) {
 		s.moveOn(errors.New("no answer in time"), time.Now())
 	}
@@ -318,6 +320,16 @@ func (c *Client) canFix(err error) bool {
 	return c.config.Username != "" && (c.token == "" || !errors.Is(err, ErrUserEmpty))
 }
 
+// adoptLogin keeps a log-in that the program has made itself, for later sessions and tokens.
+func (c *Client) adoptLogin(request question, response Message) {
+	if login, ok := request.(*AuthenticateRequest); ok {
+		c.mu.Lock()
+		defer c.mu.Unlock()
+		c.config.Username, c.config.Password = login.Name, login.Password
+		c.token = response.(*AuthenticateResponse).Token
+	}
+}
+
 // logIn makes the session the user's, unless that happened since request after was sent.
 func (s *session) logIn(ctx context.Context, after uint64) error {
 	select {
@@ -329,13 +341,13 @@ func (s *session) logIn(ctx context.Context, after uint64) error {
 	c := s.client
 	c.mu.Lock()
 	isDone := s.loginID > after
+	request := &AuthenticateRequest{Name: c.config.Username, Password: c.config.Password}
 	c.mu.Unlock()
 	if isDone {
 		return nil
 	}
 	ctx, cancel := context.WithTimeout(ctx, c.config.Timeout)
 	defer cancel()
-	request := &AuthenticateRequest{Name: c.config.Username, Password: c.config.Password}
 	a := &call{answers: make(chan answer, 1), body: appendMessage(nil, request), isRepeatable: true}
 	var response AuthenticateResponse
 	err := s.roundTrip(ctx, a, &response)

@@ -29,7 +29,10 @@ func (c *Client) open(member int, token string) (*session, error) {
 		return nil, c.notWelcome(address, err)
 	}
 	s := c.newSession(member, peer, limits)
-	if c.config.Username != "" && token == "" {
+	c.mu.Lock()
+	hasUser := c.config.Username != ""
+	c.mu.Unlock()
+	if hasUser && token == "" {
 		if err := s.logIn(c.life, 0); err != nil {
 			c.mu.Lock()
 			defer c.mu.Unlock()

@@ -52,6 +52,9 @@ type session struct {
 	lastAnswer  time.Time
 	unavailable int
 	mutations   int // unanswered
+	// learnerRefusal is set if the member is a learner. It gets no further request, and is left once it has
+	// answered every write.
+	learnerRefusal *Error
 
 	pulse pulse
 	// loginID is the request of the newest log-in. Earlier ones were sent with an older token.
@@ -131,6 +134,13 @@ func (s *session) lost(format string, arguments ...any) error {
 func (s *session) moveOn(reason error, now time.Time) {
 	if len(s.client.config.Endpoints) > 1 && now.Sub(s.readyAt) >= moveInterval && s.mutations == 0 {
 		s.leave(s.lost("%v", reason), true)
+	}
+}
+
+// leaveLearner goes on with the next member if this one is a learner, and no outcome would be unknown.
+func (s *session) leaveLearner() {
+	if s.learnerRefusal != nil && s.mutations == 0 {
+		s.leave(s.lost("%v", s.learnerRefusal), true)
 	}
 }
 
@@ -225,6 +235,7 @@ func (s *session) receive(frame []byte) error {
 	if s.err != nil {
 		return nil
 	}
+	defer s.leaveLearner()
 	switch header.kind {
 	case frameRes:
 		if s.inflight[header.requestID] != nil {
@@ -282,6 +293,10 @@ func (s *session) receiveError(id uint64, body []byte) error {
 		return err
 	}
 	switch {
+	case errors.Is(refusal, ErrNotSupportedForLearner) && len(s.client.config.Endpoints) > 1:
+		// A refused watch begins again with the next session.
+		s.learnerRefusal = refusal.like(refusal.Detail, RetrySafe)
+		s.answer(id, answer{refusal: s.learnerRefusal})
 	case s.inflight[id] != nil:
 		s.answer(id, answer{refusal: refusal})
 		if refusal.Code == codeUnavailable {

@@ -32,6 +32,10 @@ class Session:
         self._lease: AsyncLeaseSession | None = None
         self._locks: dict[str, AsyncLock] = {}
 
+    async def authenticate(self, user: str, password: str) -> dict[str, Any]:
+        await self.client.authenticate(user, password)
+        return {}
+
     async def put(self, key: str, value: str) -> dict[str, Any]:
         response = await self.client.put(key.encode(), value.encode())
         return {"revision": str(response.header.revision)}

@@ -114,8 +114,19 @@ static bool send_call(zetcd *client, call *each)
     return true;
 }
 
+bool calls_have_unanswered_write(const zetcd *client)
+{
+    for (const call *each = client->in_flight.first; each != NULL; each = each->next)
+        if (!each->is_repeatable)
+            return true;
+    return false;
+}
+
 void calls_send(zetcd *client)
 {
+    bool is_open = client->state == READY || client->state == LOGGING_IN;
+    if (is_open && client->in_flight_max == 0 && !calls_have_unanswered_write(client))
+        session_lost(client, "it is a learner");
     while (client->state == READY && client->waiting.first != NULL && client->in_flight.count < client->in_flight_max) {
         call *each = client->waiting.first;
         if (each->body.size > (uint64_t)client->request_bytes_max) {
@@ -145,6 +156,8 @@ void call_answered(zetcd *client, call *each, const uint8_t *body, size_t size, 
     bool is_kept = !is_partial || !is_range || part_add(&each->parts, response, 0, 1, (int64_t)size);
     if (is_partial && is_range && is_kept)
         return;
+    if (!is_partial && each->type->response == &type_authenticate_response)
+        is_kept = login_adopt(client, &each->body, response);
     if (!is_kept || (is_range && !parts_join(&each->parts, response, each->type->response, "kvs"))) {
         zetcd_error error;
         fail_memory(&error);
@@ -219,6 +232,14 @@ static void await_next_session(zetcd *client, call *each, const zetcd_error *err
     each->is_sent = false;
     each->error = *error;
     list_prepend(&client->waiting, each);
+}
+
+void calls_leave_learner(zetcd *client, call *refused, const zetcd_error *error)
+{
+    if (refused != NULL)
+        await_next_session(client, refused, error);
+    client->in_flight_max = 0;
+    calls_send(client);
 }
 
 void calls_take_back(zetcd *client, int64_t first_unread_id, const zetcd_error *error)

@@ -192,6 +192,7 @@ struct zetcd {
     int64_t request_bytes_max;
     /** Whether the member has the feature "need-leader". */
     bool knows_need_leader;
+    /** 0 for a learner, which gets no further request and is left once it has answered every write. */
     size_t in_flight_max;
     int64_t ping_interval;
     int64_t dead_after;
@@ -256,6 +257,8 @@ void session_timer(zetcd *client);
 void session_wake(zetcd *client);
 /** Whether somebody who has just logged in would not have been refused so. */
 bool login_mends(const zetcd *client, const zetcd_error *error, int attempts);
+/** Keep a log-in that the program has made itself, for later sessions and leases; false without memory. */
+bool login_adopt(zetcd *client, const buffer *request, const zetcd_authenticate_response *response);
 /** Log in because this request was refused, unless that was done since it was sent. */
 void login_after(zetcd *client, uint64_t id);
 /** Return a pause that doubles with each attempt, half of it random. */
@@ -267,6 +270,9 @@ void list_append(call_list *list, call *each);
 void list_prepend(call_list *list, call *each);
 void list_remove(call *each);
 void calls_send(zetcd *client);
+bool calls_have_unanswered_write(const zetcd *client);
+/** Continue at the next member. `refused` is NULL for a watch or a log-in, which begins again with the session. */
+void calls_leave_learner(zetcd *client, call *refused, const zetcd_error *error);
 void calls_timers(zetcd *client);
 /** Let the requests that the member has not read wait for the next session; 0 = it has not said which. */
 void calls_take_back(zetcd *client, int64_t first_unread_id, const zetcd_error *error);

@@ -165,10 +165,8 @@ void session_move_on(zetcd *client, const zetcd_error *error)
 {
     if (client->endpoints_count < 2 || client->state != READY || client->now < client->ready_at + MOVE_INTERVAL)
         return;
-    for (const call *each = client->in_flight.first; each != NULL; each = each->next)
-        if (!each->is_repeatable)
-            return;
-    session_end(client, error, 0, true);
+    if (!calls_have_unanswered_write(client))
+        session_end(client, error, 0, true);
 }
 
 /* --- log-in --------------------------------------------------------------------------------------------- */
@@ -214,6 +212,30 @@ static void set_token(zetcd *client, zetcd_bytes token)
 {
     free(client->token);
     client->token = token.size > 0 ? strdup(token.data) : NULL;
+}
+
+static bool replace_text(const char **place, zetcd_bytes text)
+{
+    char *copy = strdup(text.size > 0 ? text.data : "");
+    if (copy == NULL)
+        return false;
+    free((void *)(uintptr_t)*place);
+    *place = copy;
+    return true;
+}
+
+bool login_adopt(zetcd *client, const buffer *request, const zetcd_authenticate_response *response)
+{
+    void *message = NULL;
+    if (decode_message(&type_authenticate_request, request->data, request->size, &message) != CODEC_OK)
+        return false;
+    const zetcd_authenticate_request *login = message;
+    bool is_kept = replace_text(&client->options.user, login->name) &&
+                   replace_text(&client->options.password, login->password) &&
+                   replace_text(&client->options.token, response->token);
+    set_token(client, response->token);
+    zetcd_free(message);
+    return is_kept;
 }
 
 static void on_token(zetcd *client, const uint8_t *body, size_t size)
@@ -289,7 +311,9 @@ static void on_error(zetcd *client, uint64_t id, const zetcd_error_body *body)
     zetcd_error error;
     int64_t retry = read_error(body, &error);
     named *found = id_find(client, id);
-    if (found != NULL && found->is_watch)
+    if (id != 0 && error.number == ZETCD_ERROR_NOT_SUPPORTED_FOR_LEARNER && client->endpoints_count > 1)
+        calls_leave_learner(client, found != NULL && !found->is_watch ? (call *)found : NULL, &error);
+    else if (found != NULL && found->is_watch)
         stream_refused(client, (zetcd_watch *)found, &error);
     else if (found != NULL)
         call_refused(client, (call *)found, &error, retry);

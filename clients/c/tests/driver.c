@@ -152,6 +152,11 @@ static void command_of(driver *self, const json *command)
     } else if (strcmp(does, "put") == 0) {
         zetcd_put_request put = {.key = key, .value = zetcd_text(json_text(command, "value"))};
         zetcd_submit(self->client, ZETCD_PUT_REQUEST, &put, 0, put_done, context, &error);
+    } else if (strcmp(does, "authenticate") == 0) {
+        zetcd_authenticate_request login = {
+            zetcd_text(json_text(command, "user")), zetcd_text(json_text(command, "password"))};
+        if (zetcd_call_authenticate(self->client, &login, NULL, &error) == 0)
+            printf("{\"id\": %ld, \"ok\": {}}\n", id);
     } else if (strcmp(does, "get") == 0) {
         zetcd_submit(
             self->client, ZETCD_RANGE_REQUEST, &(zetcd_range_request){.key = key}, 0, get_done, context, &error);

@@ -9,7 +9,7 @@ use std::time::Duration;
 use tokio::io::{AsyncBufReadExt, BufReader};
 use tokio::sync::Mutex;
 use tokio::task::JoinSet;
-use zetcd::messages::EventType;
+use zetcd::messages::{AuthenticateRequest, EventType};
 use zetcd::{Client, Error, Events, Lease, Lock, Options};
 
 type Result<T> = std::result::Result<T, Box<dyn std::error::Error + Send + Sync>>;
@@ -60,6 +60,12 @@ impl Stage {
             Some("put") => {
                 let response = self.client.put(key, text(command, "value")).await?;
                 Ok(json!({"revision": response.header.revision.to_string()}))
+            }
+            Some("authenticate") => {
+                let name = text(command, "user").to_owned();
+                let password = text(command, "password").to_owned();
+                self.client.call(AuthenticateRequest { name, password }).await?;
+                Ok(json!({}))
             }
             Some("get") => {
                 let response = self.client.get(key).await?;

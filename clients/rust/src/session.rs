@@ -111,6 +111,8 @@ pub(crate) struct Session {
     last_answer: Instant,
     last_turn: Instant,
     unavailable: u32,
+    /// The refusal of a learner, which gets no further request and is left once it has answered every write.
+    learner_refusal: Option<Error>,
     /// When the state's own timer is due.
     timer_at: Option<Instant>,
     /// No later than any call's deadline.
@@ -149,6 +151,7 @@ impl Session {
             last_answer: now,
             last_turn: now,
             unavailable: 0,
+            learner_refusal: None,
             timer_at: None,
             deadline_at: None,
             progress_at: None,
@@ -222,7 +225,10 @@ impl Session {
 
     fn refused(&mut self, id: u64, body: ErrorBody, now: Instant) {
         let error = Error::from(body);
-        if let Some(call) = self.inflight.remove(&id) {
+        let has_others = self.options.endpoints.len() > 1;
+        if has_others && error.reason() == Some(Reason::NotSupportedForLearner) {
+            self.leave_learner(id, error, now);
+        } else if let Some(call) = self.inflight.remove(&id) {
             self.call_refused(id, call, error, now);
             self.send_waiting(now);
         } else if let Some(watch) = self.streams.remove(&id) {
@@ -322,6 +328,7 @@ impl Session {
         self.connection = None;
         self.outbox.clear();
         self.streams.clear();
+        self.learner_refusal = None;
         self.failures += 1;
         if moves {
             self.endpoint += 1;

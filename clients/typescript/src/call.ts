@@ -1,7 +1,7 @@
 /** One request, from the moment it is made until it has its answer. */
 import { encodable, invalidArgument, unknownOutcome, ZetcdError } from "./errors.js";
 import { HEADER_BYTES, packFrame } from "./frame.js";
-import { FRAMES, REQUESTS, type KeyValue, type Request } from "./messages.js";
+import { FRAMES, REQUESTS, type AuthenticateRequest, type KeyValue, type Request } from "./messages.js";
 
 /** Requests that cannot overtake an abandoned write, or miss it. */
 const UNORDERED: ReadonlySet<Request["kind"]> = new Set([
@@ -25,6 +25,8 @@ export class Call {
   readonly waitsForFence: boolean;
   /** The client's own: no limit on calls refuses it. */
   readonly isFence: boolean;
+  /** The request, if it is a log-in. */
+  readonly login: AuthenticateRequest | undefined;
   requestId = 0;
   isSent = false;
   sentAt = 0;
@@ -50,6 +52,7 @@ export class Call {
     this.response = REQUESTS[request.kind].response;
     this.isRepeatable = isRepeatable(request);
     this.isRetried = request.kind !== "MoveLeaderRequest";
+    this.login = request.kind === "AuthenticateRequest" ? { ...request } : undefined;
     this.isFence = request.kind === "FenceRequest";
     this.waitsForFence = request.kind === "RangeRequest" ? !request.serializable : !UNORDERED.has(request.kind);
   }

@@ -18,8 +18,8 @@ export class Login {
   token: string;
   /** Of the newest log-in: requests with a smaller id were sent before it. */
   requestId = 0;
-  readonly #user: string;
-  readonly #password: string;
+  #user: string;
+  #password: string;
 
   constructor({ user, password, token }: Settings) {
     this.#user = user;
@@ -34,6 +34,13 @@ export class Login {
 
   get request(): AuthenticateRequest {
     return { kind: "AuthenticateRequest", name: this.#user, password: this.#password };
+  }
+
+  /** Keeps a log-in that the program has made itself, for later sessions and tokens. */
+  adopt({ name, password }: AuthenticateRequest, token: string): void {
+    this.#user = name;
+    this.#password = password ?? "";
+    this.token = token;
   }
 
   /** Whether it is about who asks, so that the same session would refuse it again. */

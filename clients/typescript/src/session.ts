@@ -45,6 +45,8 @@ export class Session implements Owner, Sender, Carrier {
   /** Whether requests may be sent: the session is open, and nobody is just logging in. */
   #isReady = false;
   #isClosed = false;
+  /** The refusal of a learner, which gets no further request and is left once it has answered every write. */
+  #learnerRefusal: ZetcdError | undefined;
   #lastId = 0;
   /** Every call without an answer; some of them wait, some are in flight, some pause. */
   readonly #calls = new Set<Call>();
@@ -101,6 +103,10 @@ export class Session implements Owner, Sender, Carrier {
   }
 
   #sendWaiting(): void {
+    if (this.#learnerRefusal !== undefined) {
+      if (!this.#isClosed && !this.#hasUnansweredWrite()) this.connector.end(this.#learnerRefusal);
+      return;
+    }
     if (!this.#isReady || this.#waiting.size === 0) return;
     const limit = Math.max(Number(this.connector.welcome?.requestsInflightMax ?? 0), 1);
     for (const call of this.#waiting) {
@@ -220,6 +226,7 @@ export class Session implements Owner, Sender, Carrier {
     }
     const response = bodyOf(frame, call.response as keyof Messages) as unknown as Record<string, unknown>;
     if (call.parts.length > 0) response["kvs"] = [...call.parts, ...(response["kvs"] as KeyValue[])];
+    if (call.login !== undefined) this.#login.adopt(call.login, response["token"] as string);
     this.#inflight.delete(id);
     this.#forget(call);
     this.#answeredAt = this.connector.heardAt;
@@ -238,7 +245,9 @@ export class Session implements Owner, Sender, Carrier {
 
   #onError(id: number, refusal: Refusal): void {
     const call = this.#inflight.get(id);
-    if (call !== undefined) {
+    if (refusal.reason === "NotSupportedForLearner" && this.#settings.endpoints.length > 1) {
+      this.#leaveLearner(call, refused(refusal));
+    } else if (call !== undefined) {
       this.#inflight.delete(id);
       this.#refused(call, refusal);
       this.#sendWaiting();
@@ -247,6 +256,22 @@ export class Session implements Owner, Sender, Carrier {
     } else {
       this.watches.refused(id, refused(refusal));
     }
+  }
+
+  /** Continues at the next member, where a refused watch or log-in begins again with the session. */
+  #leaveLearner(call: Call | undefined, error: ZetcdError): void {
+    if (call !== undefined) {
+      this.#inflight.delete(call.requestId);
+      call.postpone(error);
+      this.#waiting.add(call);
+    }
+    this.#learnerRefusal = error;
+    this.#sendWaiting();
+  }
+
+  #hasUnansweredWrite(): boolean {
+    for (const call of this.#inflight.values()) if (!call.isRepeatable) return true;
+    return false;
   }
 
   // --- logging in -------------------------------------------------------------------------------
@@ -319,6 +344,7 @@ export class Session implements Owner, Sender, Carrier {
   }
 
   ended(error: ZetcdError, firstUnreadId: number): void {
+    this.#learnerRefusal = undefined;
     this.#isReady = false;
     clearTimeout(this.#loginTimer);
     this.#loginTimer = undefined;
@@ -345,7 +371,7 @@ export class Session implements Owner, Sender, Carrier {
   leave(reason: string): void {
     const { endpoint, openedAt } = this.connector;
     if (!this.#isReady || this.#settings.endpoints.length < 2 || now() < openedAt + SETTLE_MS) return;
-    for (const call of this.#inflight.values()) if (!call.isRepeatable) return;
+    if (this.#hasUnansweredWrite()) return;
     this.connector.end(notConnected(`${endpoint}: ${reason}`));
   }
 

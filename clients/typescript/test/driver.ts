@@ -44,6 +44,9 @@ async function carryOut(command: Command): Promise<object> {
       return {};
     case "put":
       return { revision: String((await client.put(command.key, command.value)).header.revision) };
+    case "authenticate":
+      await client.call({ kind: "AuthenticateRequest", name: command.user ?? "", password: command.password ?? "" });
+      return {};
     case "get": {
       const { header, kvs } = await client.range(command.key);
       const found = kvs.map(({ key, value }) => ({ key: key.toString(), value: value.toString() }));

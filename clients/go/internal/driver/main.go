@@ -111,6 +111,9 @@ func (c *client) do(do command) (object, error) {
 			return nil, err
 		}
 		return object{"revision": text(response.Header.Revision)}, nil
+	case "authenticate":
+		_, err := zetcd.Do(c, c.Client, &zetcd.AuthenticateRequest{Name: do.User, Password: do.Password})
+		return object{}, err
 	case "get":
 		return c.get(do.Key)
 	case "watch":

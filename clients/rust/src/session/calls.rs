@@ -6,7 +6,7 @@ use super::{GRPC_UNAVAILABLE, Session, State, UNAVAILABLE_MAX, earliest, growing
 use crate::codec::BadBody;
 use crate::error::{Error, ErrorKind, Result, Retry};
 use crate::frame::{Frame, kind, pack};
-use crate::messages::{KeyValue, Message, RangeResponse, Reason};
+use crate::messages::{AuthenticateRequest, KeyValue, Message, RangeResponse, Reason};
 use crate::request::encode;
 use std::collections::VecDeque;
 use std::time::Duration;
@@ -27,6 +27,8 @@ pub(crate) struct Exchange {
     /// Whether it waits for a member that can do it.
     pub is_retried: bool,
     pub waits_for_fence: bool,
+    /// The request, if it is a log-in.
+    pub login: Option<Box<AuthenticateRequest>>,
     pub is_answered_by: fn(&Message) -> bool,
     pub answer: oneshot::Sender<Result<Message>>,
     /// Its place among the calls that a client may have.
@@ -51,6 +53,10 @@ impl Exchange {
             // Who moves the leader wants to hear that this member does not lead.
             is_retried: !matches!(request, Message::MoveLeaderRequest(_)),
             waits_for_fence: must_wait(&request),
+            login: match &request {
+                Message::AuthenticateRequest(login) => Some(Box::new(login.clone())),
+                _ => None,
+            },
             is_answered_by: request.answer_test(),
             body: encode(request),
             deadline,
@@ -127,6 +133,12 @@ impl Session {
     }
 
     pub(super) fn send_waiting(&mut self, now: Instant) {
+        if let Some(error) = &self.learner_refusal {
+            if self.inflight.values().all(|call| call.is_repeatable) {
+                self.end_connection(error.clone(), now, Duration::ZERO, true);
+            }
+            return;
+        }
         let most = usize::try_from(self.welcome.requests_inflight_max).unwrap_or(1).max(1);
         while self.state == State::Ready && self.inflight.len() < most {
             match self.waiting.pop_front() {
@@ -177,6 +189,9 @@ impl Session {
         }
         if let (Message::RangeResponse(response), false) = (&mut message, call.parts.is_empty()) {
             response.kvs.splice(..0, call.parts);
+        }
+        if let (Message::AuthenticateResponse(response), Some(login)) = (&message, call.login) {
+            self.login.adopt(*login, response.token.clone());
         }
         let _ = call.answer.send(Ok(message));
         self.last_answer = now;
@@ -233,6 +248,16 @@ impl Session {
                 self.move_on(&error, now);
             }
         }
+    }
+
+    /// Continues at the next member, where a refused watch or log-in begins again with the session.
+    pub(super) fn leave_learner(&mut self, id: u64, error: Error, now: Instant) {
+        if let Some(mut call) = self.inflight.remove(&id) {
+            call.wait(error.clone());
+            self.waiting.push_back(call);
+        }
+        self.learner_refusal = Some(error);
+        self.send_waiting(now);
     }
 
     /// Lets the requests that the member has not read wait for the next session; 0 = it has not said which.

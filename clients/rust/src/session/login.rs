@@ -35,6 +35,11 @@ impl Login {
         &self.token
     }
 
+    /// Keeps a log-in that the program has made itself, for later sessions and tokens.
+    pub fn adopt(&mut self, request: AuthenticateRequest, token: String) {
+        (self.user, self.password, self.token) = (request.name, request.password, token);
+    }
+
     pub fn forget_token(&mut self) {
         self.token.clear();
     }

@@ -3,6 +3,7 @@ package zetcd.client;
 import java.util.ArrayList;
 import java.util.List;
 import java.util.function.BiConsumer;
+import zetcd.messages.AuthenticateRequest;
 import zetcd.messages.KeyValue;
 import zetcd.messages.MalformedException;
 import zetcd.messages.MoveLeaderRequest;
@@ -22,6 +23,8 @@ final class Call<R extends Response> {
     /** False if who asked wants to hear that this member does not do it. */
     final boolean isRetried;
     final boolean waitsForFence;
+    /** The request if it is a log-in, and null otherwise. */
+    final AuthenticateRequest login;
 
     long id;
     /** Whether the current session may have carried it to the member. */
@@ -39,6 +42,7 @@ final class Call<R extends Response> {
 
     Call(Request request, Class<R> type, long deadline, BiConsumer<R, Throwable> onEnd) {
         this.body = request.toBytes();
+        this.login = request instanceof AuthenticateRequest asked ? asked : null;
         this.type = type;
         this.deadline = deadline;
         this.onEnd = onEnd;

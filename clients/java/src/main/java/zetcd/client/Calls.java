@@ -9,6 +9,7 @@ import java.util.List;
 import java.util.Map;
 import java.util.PriorityQueue;
 import java.util.concurrent.TimeUnit;
+import zetcd.messages.AuthenticateResponse;
 import zetcd.messages.ErrorKind;
 import zetcd.messages.Frame;
 import zetcd.messages.RangeResponse;
@@ -37,6 +38,8 @@ final class Calls {
     private long bytesMax;
     private int unavailableCount;
     private long lastAnswer;
+    /** The refusal of a learner, which gets no further request and is left once it has answered every write. */
+    private ZetcdException learnerRefusal;
     /** No call has an earlier deadline. */
     private long deadline = Session.NEVER;
 
@@ -96,6 +99,12 @@ final class Calls {
     }
 
     void sendWaiting(long now) {
+        if (learnerRefusal != null) {
+            if (!hasMutationInFlight()) {
+                session.end(learnerRefusal, now, true);
+            }
+            return;
+        }
         while (session.isReady() && !waiting.isEmpty() && inflight.size() < inflightMax) {
             Call<?> call = waiting.remove();
             if (call.isDone) {
@@ -129,6 +138,9 @@ final class Calls {
         Call<?> call = inflight.get(frame.requestId());
         if (call == null) {
             return false;
+        }
+        if (call.login != null) {
+            session.login.adopt(call.login, frame.body(AuthenticateResponse.class).token());
         }
         call.succeed(frame.body(Response.class));
         inflight.remove(frame.requestId());
@@ -187,6 +199,18 @@ final class Calls {
         return true;
     }
 
+    /** Continues at the next member, where a refused watch or log-in begins again with the session. */
+    void leaveLearner(long id, ZetcdException error, long now) {
+        Call<?> call = inflight.remove(id);
+        if (call != null) {
+            call.lastError = error;
+            call.isSent = false;
+            waiting.add(call);
+        }
+        learnerRefusal = error;
+        sendWaiting(now);
+    }
+
     private static boolean isWorthAnotherTry(Call<?> call, ZetcdException error) {
         boolean isSafe = error.retry() == Retry.SAFE && !error.isUnauthenticated();
         return call.isRetried && (isSafe || error.retry() == Retry.AMBIGUOUS && call.isRepeatable);
@@ -221,6 +245,7 @@ final class Calls {
 
     /** Notes that the session has ended: what may be repeated waits for the next one. */
     void lost(ZetcdException error) {
+        learnerRefusal = null;
         List<Call<?>> unanswered = newestFirst();
         inflight.clear();
         for (Call<?> call : unanswered) {

@@ -7,8 +7,8 @@ import zetcd.messages.ErrorKind;
 final class Login {
     private static final int LOGINS_MAX = 3;
 
-    private final String user;
-    private final String password;
+    private String user;
+    private String password;
     String token = "";
     /** Of the newest log-in; what has a smaller id was sent with an older token. */
     long requestId;
@@ -16,6 +16,13 @@ final class Login {
     Login(String user, String password) {
         this.user = user;
         this.password = password;
+    }
+
+    /** Keeps a log-in that the program has made itself, for later sessions and tokens. */
+    void adopt(AuthenticateRequest request, String token) {
+        this.user = request.name();
+        this.password = request.password();
+        this.token = token;
     }
 
     boolean isNeeded() {

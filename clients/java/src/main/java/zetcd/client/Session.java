@@ -176,6 +176,10 @@ final class Session {
     }
 
     private void refused(long id, ZetcdException error, long now) {
+        if (error.kind() == ErrorKind.NOT_SUPPORTED_FOR_LEARNER && route.hasOthers()) {
+            calls.leaveLearner(id, error, now);
+            return;
+        }
         if (calls.refused(id, error, now) || watches.refused(id, error, now)) {
             return;
         }

@@ -25,6 +25,8 @@ import zetcd.client.Requests;
 import zetcd.client.Watch;
 import zetcd.client.ZetcdClient;
 import zetcd.client.ZetcdException;
+import zetcd.messages.AuthenticateRequest;
+import zetcd.messages.AuthenticateResponse;
 import zetcd.messages.Event;
 import zetcd.messages.KeyValue;
 import zetcd.messages.RangeResponse;
@@ -106,6 +108,9 @@ public final class Driver {
         return switch (what) {
             case "put" -> client.put(key, (String) command.get("value"))
                     .thenApply(done -> Map.of("revision", Long.toString(done.header().revision())));
+            case "authenticate" -> client.call(new AuthenticateRequest((String) command.get("user"))
+                            .withPassword((String) command.get("password")), AuthenticateResponse.class)
+                    .thenApply(done -> Map.of());
             case "get" -> client.get(key).thenApply(Driver::described);
             case "watch" -> watch(Requests.watch(key)
                     .withStartRevision(command.get("start_revision") instanceof String start ? Long.parseLong(start) : 0)
