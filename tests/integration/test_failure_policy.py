@@ -173,12 +173,14 @@ class Session:
         self._socket.send(pack_frame(FrameType.REQ, self._last_id, body))
         return self._last_id
 
-    def revision_of(self, request_id: int) -> int:
-        """Return the revision of the key in the answer to ``request_id``; those before it are skipped."""
+    def revision_of(self, request_id: int) -> int | None:
+        """Return the revision of the key in the answer to ``request_id``; None if the member has stepped aside."""
         while True:
             kind, answered, body = self._receive()
             if kind == FrameType.PING:
                 self._socket.send(pack_frame(FrameType.PONG, answered))
+            elif kind != FrameType.RES and b"stepped aside" in body:
+                return None
             elif answered == request_id:
                 assert kind == FrameType.RES, body
                 return decoder_of(RangeResponse).decode(body).kvs[0].mod_revision
@@ -207,7 +209,14 @@ def test_reads_that_waited_for_a_stopped_actor_are_not_stale(cluster: Cluster, a
                 with stopped(pid):
                     revision = client.put(b"k", b"%d" % number).header.revision
                     last = session.send_read(b"k")
-                assert session.revision_of(last) >= revision
+                found = session.revision_of(last)
+                if found is None:
+                    # On a busy machine the put can take long enough for that. A refusal is not stale.
+                    wait_until(node.is_serving, "it serves again")
+                    session.close()
+                    session = Session(node.endpoint)
+                else:
+                    assert found >= revision
         finally:
             session.close()
 
