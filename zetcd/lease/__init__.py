@@ -5,8 +5,8 @@ How it works
     and checkpoint come through the log. Time runs on the leader only: it gives each lease an
     expiry, keep-alives move it, and what has expired is *proposed* for revocation, with the
     leader's term, so that an old leader cannot end what a new one has renewed. A new leader starts
-    all leases again from the remaining TTL of the last checkpoint, plus an extension: late perhaps,
-    never early.
+    all leases again from the remaining TTL of the last checkpoint, plus an extension: a lease may
+    expire late, but never early.
 
     Worked example, TTL 10, checkpoints off, on the leader:
 

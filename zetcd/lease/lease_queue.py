@@ -49,11 +49,11 @@ class LeaseQueue:
             self._rebuild_if_stale()
 
     def remove(self, lease: LeaseID) -> None:
-        """Take a lease out, if it is in."""
+        """Remove a lease, if it is queued."""
         self._due.pop(lease, None)
 
     def clear(self) -> None:
-        """Take all leases out."""
+        """Remove all leases."""
         self._due.clear()
         self._queued.clear()
         self._heap.clear()
@@ -86,7 +86,7 @@ class LeaseQueue:
         assert len(self._heap) <= 2 * len(self._due) + _STALE_ITEMS_MAX + 1
 
     def _settle(self) -> None:
-        """Bring the heap into a state where its first item is a lease that is due at that time."""
+        """Drop or requeue stale items until the top of the heap shows a lease's real due time."""
         while self._heap:
             time, lease = self._heap[0]
             due = self._due.get(lease)

@@ -35,11 +35,11 @@ class Lease:
     """One lease. Mutated by the lessor only."""
 
     id: LeaseID
-    #: Seconds a keep-alive gives it.
+    #: The TTL in seconds that a keep-alive restores.
     granted_ttl: int
-    #: Seconds it had left at the last checkpoint, replicated; 0 = none, count from the granted TTL.
+    #: Seconds left at the last checkpoint; 0 if there is none, so that the granted TTL applies. Replicated.
     remaining_ttl: int = 0
-    #: Monotonic time at which it expires, if it runs here; see ``promotion``.
+    #: Monotonic time at which the lease expires, if it runs on this member; see ``promotion``.
     expiry: float | None = None
     #: The lease has expired and its revocation has been handed out, so it can no longer be renewed.
     is_expiring: bool = False
@@ -49,7 +49,7 @@ class Lease:
     checkpointing_ttl: int = 0
     #: The lease was created for a key, and is removed with its last key. Replicated.
     ends_with_keys: bool = False
-    #: The user that it was granted to; empty = nobody had to log in. Replicated.
+    #: The user who was granted the lease; empty if no log-in was required. Replicated.
     owner: str = ""
     #: The promotion of this member to which ``expiry`` and the three fields after it belong.
     promotion: int = 0
@@ -58,12 +58,12 @@ class Lease:
 
     @property
     def ttl_after_promotion(self) -> int:
-        """Seconds that a new leader gives it, before extension."""
+        """The TTL in seconds that a new leader gives the lease, before the extension."""
         return self.remaining_ttl or self.granted_ttl
 
     @property
     def assured_ttl(self) -> int:
-        """Seconds that a new leader gives it at least, whether or not the checkpoints on their way arrive."""
+        """The minimum TTL that a new leader gives the lease, whether or not the pending checkpoints commit."""
         return least_ttl(self.ttl_after_promotion, self.checkpointing_ttl)
 
 
@@ -79,21 +79,21 @@ def ttl_seconds_min(election_timeout_seconds: float) -> int:
 
 @dataclass(frozen=True, slots=True)
 class LessorOptions:
-    """What a lessor is told at its start."""
+    """The configuration of a lessor."""
 
     #: Shorter TTLs are raised to this. Must be the same on all members, so gateways raise TTLs to what
     #: the configuration demands (`ttl_seconds_min`) before they propose.
     ttl_seconds_min: int = 2
     #: Interval between checkpoints of a lease's remaining TTL (etcd: five minutes).
     checkpoint_interval_seconds: float = 300.0
-    #: A revocation that was handed out and has not happened is handed out again after this.
+    #: Delay after which a revocation that has not taken effect is handed out again.
     expire_retry_seconds: float = 3.0
     #: Leases that may expire in one second after a promotion; the rest is spread out (etcd: 1000).
     expirations_per_second_max: int = 1000
 
 
 class Renewal(NamedTuple):
-    """What became of a keep-alive."""
+    """The result of a keep-alive."""
 
     #: Seconds the lease has now; 0 = expired, expiring or unknown.
     ttl: int
@@ -104,7 +104,7 @@ class Renewal(NamedTuple):
 
 
 class TimeToLive(NamedTuple):
-    """What is left of a lease."""
+    """The remaining and the granted TTL of a lease."""
 
     #: Whole seconds; -1 = unknown or expired.
     ttl: int
@@ -167,9 +167,9 @@ class Lessor:
         self._checkpoint_queue = LeaseQueue()
         #: Changes with each promotion and demotion: a lease with another number does not run.
         self._promotion = 1
-        #: When the last promotion was, and from when it counts the leases.
+        #: The time of the last promotion, and the time from which it counts the leases' TTLs.
         self._promoted = self._started = 0.0
-        #: Leases that existed at the promotion and that `start_more` has not reached; the next is the last.
+        #: Leases that existed at the promotion and that `start_more` has not reached, in reverse order.
         self._unstarted: list[LeaseID] = []
         self._expiring_in_second = _Seconds(self.options.expirations_per_second_max)
         #: Renewals granted here, for metrics.
@@ -178,7 +178,7 @@ class Lessor:
     # --- replicated ---
 
     def restore(self, leases: Iterable[Lease]) -> None:
-        """Load what was stored; before anything else."""
+        """Load the stored leases. Call this before any other method."""
         assert not self.is_primary, "leases are loaded before they run"
         self.leases = {lease.id: lease for lease in leases}
         self.owned = dict(Counter(each.owner for each in self.leases.values() if each.owner))
@@ -225,7 +225,7 @@ class Lessor:
         return lease
 
     def revoke(self, lease_id: LeaseID) -> None:
-        """End a lease.
+        """Revoke a lease.
 
         Raises:
             LeaseNotFound: there is no such lease.
@@ -246,8 +246,8 @@ class Lessor:
     def checkpoint(self, lease_id: LeaseID, remaining_ttl: int) -> Lease | None:
         """Note the replicated remaining TTL (0 = none); return the lease, or None if it is gone.
 
-        A running lease never loses time by it: the leader knows better than its own checkpoint. It gains time if
-        this member was promoted before it had applied a former leader's checkpoint that gives more.
+        A checkpoint never shortens a running lease, because the leader's own expiry is more recent. It extends the
+        lease if this member was promoted before it had applied a former leader's checkpoint with a longer TTL.
         """
         lease = self.leases.get(lease_id)
         if lease is None:
@@ -400,5 +400,5 @@ class Lessor:
 
 
 def _has_expired(lease: Lease, now: float) -> bool:
-    """Return whether the time of a running lease is over."""
+    """Return whether a running lease has expired."""
     return lease.expiry is not None and lease.expiry <= now

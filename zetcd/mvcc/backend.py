@@ -1,4 +1,4 @@
-"""What the store asks of whatever keeps its tables; must never know which it is.
+"""The interface between the store and the backend that holds its tables. It is independent of any backend.
 
 Two kinds of table: a plain one maps a key to one value; a multi-value one maps a key to a sorted
 set of values (LMDB's DUPSORT). `zetcd.runtime.lmdb.backend` keeps tables in LMDB, and
@@ -113,7 +113,7 @@ class ReadTable(Protocol):
         """Return the number of (key, value) pairs."""
 
     def left_compressed(self) -> ReadTable:
-        """Return a view whose records may be compressed (`compression`); a store with checksums takes them so."""
+        """Return a view that does not decompress records (`compression`). A store with checksums accepts them."""
 
     def damaged(self, reason: str) -> Exception:
         """Return what to raise if the tables contradict each other; a damaged value raises the same."""
@@ -139,7 +139,7 @@ class WriteTable(ReadTable, Protocol):
 
 
 class ReadTransaction(Protocol):
-    """A view of all tables; a context manager that gives the view back."""
+    """A consistent view of all tables; a context manager that releases the view on exit."""
 
     def table(self, table: Table) -> ReadTable:
         """Return one table."""
@@ -171,17 +171,17 @@ class WriteTransaction(Protocol):
 
 
 class BackendSize(NamedTuple):
-    """How much room the tables take."""
+    """The disk space that the tables use."""
 
     #: Size of the file.
     file_bytes: int
     #: Pages in use times the page size; what the quota counts.
     used_bytes: int
-    #: How much the file may still grow. Free pages do not fit every value, so it may end before the quota does.
+    #: How much the file may still grow. Not every value fits into free pages, so this may run out before the quota.
     room_bytes: int = 1 << 62
 
     def refusal(self, cost_bytes: int, quota_bytes: int) -> str:
-        """Return why a request that needs ``cost_bytes`` must be refused, empty = it need not.
+        """Return why a request that needs ``cost_bytes`` must be refused; empty if it fits.
 
         Args:
             cost_bytes: What the request may add.
@@ -207,8 +207,8 @@ class Backend(Protocol):
         """Begin the write transaction."""
 
     def size(self, exact_from: int = 0) -> BackendSize:
-        """Return how much room the tables take.
+        """Return the disk space that the tables use.
 
-        If that is less than ``exact_from`` bytes with all free pages, those are not counted and pass for used ones:
-        a long list of them takes milliseconds.
+        If the size including free pages is below ``exact_from``, free pages are reported as used, because walking a
+        long free list takes milliseconds.
         """

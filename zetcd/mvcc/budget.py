@@ -13,7 +13,7 @@ from zetcd.errors import LimitReached
 from zetcd.messages.kv import KeyValue
 from zetcd.messages.limits import Budget
 
-#: What a key in a response counts beside its own bytes and those of its value: its revisions, version and lease.
+#: Bytes charged for each key in a response in addition to its key and value: its revisions, version and lease.
 KV_OVERHEAD_BYTES: Final = 16
 
 

@@ -3,15 +3,15 @@
 `schedule_compaction` makes the history before a revision unreadable at once. `compact_step` then
 removes it, a bounded slice at a time, each in a write transaction that may also hold other work.
 
-What goes, for a compaction at R: of each key every change older than its newest one at or before R,
-and that one too if it is a tombstone before R. A tombstone exactly at R stays: a watch from R must
-still see it.
+A compaction at R keeps each key's newest change at or before R, and removes all older ones. It also removes that
+newest change if it is a tombstone before R. A tombstone exactly at R stays, because a watch from R must still see
+it.
 
-Why it does not look at every live key: changes before the previous compaction are already the only
-ones of their keys. So each record from there to R removes the one change before it of the same
-key, and the work is proportional to the changes since, whatever the number of live keys.
+A compaction need not visit every live key. Before the previous compact revision, each key already has at most one
+change. So each record from there to R removes only the preceding change of its key, and the work is proportional to
+the number of new changes.
 
-A restart resumes where the persisted state says; doing a record twice changes nothing.
+A restart resumes from the persisted position. Processing a record twice has no effect.
 """
 
 from __future__ import annotations
@@ -55,8 +55,8 @@ def check_compaction(state: StoreState, revision: Revision) -> None:
     """Check that history can be dropped at ``revision``.
 
     Raises:
-        Compacted: it already is.
-        FutureRev: it is not there yet.
+        Compacted: the revision is already compacted.
+        FutureRev: the revision has not been reached.
     """
     if revision <= state.compact_revision:
         raise Compacted
@@ -79,7 +79,7 @@ def schedule_compaction(state: StoreState, revision: Revision) -> None:
 
 
 def bump_revision(state: StoreState, amount: int) -> None:
-    """Skip ``amount`` revisions, and compact behind them, so that watchers of those are told."""
+    """Skip ``amount`` revisions and compact at the new one, so that watchers of skipped revisions are told."""
     state.current_revision += amount
     schedule_compaction(state, state.current_revision)
 
@@ -97,11 +97,11 @@ def compact_step(
     removed_max: int = sys.maxsize,
     revision_max: Revision = sys.maxsize,
 ) -> CompactionStep:
-    """Look at the next records; the caller saves the state in the same transaction.
+    """Compact the next records; the caller saves the state in the same transaction.
 
     Args:
         transaction: Where to remove.
-        state: Of the store; changed in place.
+        state: The store's state; changed in place.
         records_max: Records to look at, at most.
         removed_max: Removals after which the step ends. A removal costs more than a read.
         revision_max: Remove only what a compaction at this revision would; never less than in an earlier step.
@@ -122,7 +122,7 @@ def compact_step(
     is_finished = slice_.is_last and records == len(slice_.items)
     if is_finished:
         state.compact_finished_revision = revision
-        # Tombstones kept at this revision are the next compaction's first.
+        # The next compaction starts with the tombstones that were kept at this revision.
         state.compact_next_main, state.compact_next_sub = revision, 0
     else:
         main, sub = unpack_key(slice_.items[records - 1][0])

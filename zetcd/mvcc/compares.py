@@ -51,7 +51,7 @@ class Compares:
 
 
 def holds_for_missing(compare: Compare) -> bool:
-    """Return whether a condition holds where there is no key: that has no value, and every other field is 0."""
+    """Return whether a condition holds for a missing key, which has no value and 0 in every other field."""
     return compare.target is not CompareTarget.VALUE and is_true(compare, 0)
 
 
@@ -69,7 +69,7 @@ def holds_for(view: View, compare: Compare, found: list[Found], slicer: Slicer) 
 
 
 def _holds_in_index(compare: Compare, found: Sequence[Found]) -> tuple[bool, int]:
-    """Do as `holds_for` for a field that the index has."""
+    """Evaluate `holds_for` on a field that is stored in the index."""
     target = compare.target
     for position, (_, packed) in enumerate(found):
         inverted_main, _, create_revision, version, _ = unpack_entry(packed)

@@ -18,9 +18,10 @@ import zstandard
 
 from zetcd.mvcc.record import HEADER_BYTES, unpack_header
 
-#: First byte of a compressed record. A revision that begins with it is out of reach.
+#: First byte of a compressed record. A plain record begins with a revision, which never grows that large.
 COMPRESSED: Final = 0xC2
-#: Bounds what a quota can hold, and so a snapshot and the store after a downgrade. Pods shrink four times.
+#: Limit on the compression ratio. It bounds the data within a quota, and so the size of a snapshot and of the store
+#: after a downgrade. Pods compress by a factor of four.
 RATIO_MAX: Final = 16
 
 _PREFIX: Final = struct.Struct(">BI")
@@ -35,7 +36,7 @@ def is_compressed(record: bytes) -> bool:
 
 
 def compressed(record: bytes) -> bytes:
-    """Return a record in fewer bytes; itself if that saves less than an eighth, or exceeds `RATIO_MAX`."""
+    """Compress a record. Return it unchanged if that saves less than an eighth, or exceeds `RATIO_MAX`."""
     if is_compressed(record):
         return record
     at: int = HEADER_BYTES + unpack_header(record)[4]

@@ -127,7 +127,7 @@ def _count_range(view: View, request: RangeRequest, meter: Meter, slicer: Slicer
 
 
 def _visits_all(request: RangeRequest) -> bool:
-    """Return whether the limit does not spare a range the visit of its other keys."""
+    """Return whether a range must visit all of its keys despite its limit."""
     return bool(
         request.sort_target is not SortTarget.KEY
         or (request.sort_order is SortOrder.DESCEND and request.limit <= 0)

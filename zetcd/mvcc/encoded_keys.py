@@ -1,4 +1,4 @@
-"""Keeps the keys that lists have read in the form in which they are sent; pure.
+"""A pure cache of the keys that lists have read, in their wire encoding.
 
 As in `recent`, an index entry names one change for ever. So a list of known keys reads only the index, and makes no
 `KeyValue`. One object serves the readers of one store that want the same encoding.
@@ -14,11 +14,11 @@ from zetcd.mvcc.range_order import portion_keys, read_changes
 from zetcd.mvcc.reading import Reading
 from zetcd.mvcc.view import Found
 
-#: Bytes that are kept at most, before all is forgotten.
+#: Size at which the cache is cleared.
 BYTES_MAX: Final = 16 * 1024 * 1024
-#: What a key takes beside its encoding.
+#: Memory overhead of a cached key, in addition to its encoding.
 _KEY_COST_BYTES: Final = 200
-#: Encoding a larger key costs little beside copying it.
+#: Size limit of a cached key. Encoding a larger key costs little more than copying it.
 _KEPT_BYTES_MAX: Final = 8 * 1024
 
 
@@ -39,7 +39,7 @@ class EncodedKeys:
     __slots__ = ("_encode", "_kept", "held_bytes")
 
     def __init__(self, encode: Callable[[KeyValue], bytes]) -> None:
-        """Know nothing; ``encode`` writes one key."""
+        """Start with an empty cache. ``encode`` encodes one key."""
         self._encode = encode
         self._kept: dict[bytes, _Encoded] = {}
         self.held_bytes = 0

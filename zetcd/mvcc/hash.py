@@ -39,7 +39,7 @@ _LIVE_HASH: Final = struct.Struct(">QQ")
 
 
 def begin_live_hash(transaction: WriteTransaction, state: StoreState) -> None:
-    """Leave history out of the hashes of all revisions to come, unless that is so already."""
+    """Exclude history from the hashes of all future revisions, unless it is already excluded."""
     meta = transaction.table(Table.META)
     if meta.get(LIVE_HASH_KEY) is None:
         meta.put(LIVE_HASH_KEY, _LIVE_HASH.pack(state.current_revision, 0))
@@ -51,7 +51,7 @@ def end_live_hash(transaction: WriteTransaction) -> None:
 
 
 def note_compaction(transaction: WriteTransaction, before: Revision) -> None:
-    """Note that the compact revision has been ``before`` until now."""
+    """Record ``before`` as the previous compact revision."""
     meta = transaction.table(Table.META)
     packed = meta.get(LIVE_HASH_KEY)
     if packed is not None:
@@ -100,8 +100,8 @@ class HashKV:
         """Hash the next records; return the result after the last one.
 
         Raises:
-            FutureRev: the revision is not there yet.
-            Compacted: it is not there any more.
+            FutureRev: the revision has not been reached.
+            Compacted: the revision has been compacted.
         """
         state = load_state(transaction)
         self.revision = self.revision or state.current_revision

@@ -21,7 +21,7 @@ from zetcd.mvcc.record import HEADER_BYTES, unpack_header
 from zetcd.mvcc.revision import MAIN_MAX, SUB_MAX, pack_entry, pack_key, unpack_key
 from zetcd.mvcc.state import StoreState, load_state
 
-#: Bytes that a record counts for beside its own, so that a slice of small ones takes no longer.
+#: Overhead charged for each record, so that a slice of small records takes no longer than one of large records.
 _RECORD_COST_BYTES: Final = 512
 
 
@@ -44,9 +44,9 @@ class HistoryReader:
         """Read up to the current revision of ``state``.
 
         Args:
-            state: Of that moment; the reader takes it over.
+            state: The store's state at that moment. The reader takes ownership of it.
             is_written: False: nobody writes the store, so a compaction stays as unfinished as it is.
-            decompresses: False: records that are stored compressed are returned so.
+            decompresses: False: records that are stored compressed are returned compressed.
         """
         if is_written:
             state.compact_finished_revision = state.compact_next_main = state.compact_revision

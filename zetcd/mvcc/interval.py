@@ -24,7 +24,7 @@ class IntervalSet:
 
     @property
     def is_empty(self) -> bool:
-        """It has no range."""
+        """Whether the set contains no range."""
         return not self._starts
 
     def add(self, key: bytes, range_end: bytes) -> None:
@@ -54,7 +54,7 @@ class IntervalSet:
         return end is None or key < end
 
     def _insert(self, start: bytes, end: bytes | None) -> None:
-        """Add a range, swallowing those that it touches."""
+        """Add a range, and merge it with the ranges that it touches."""
         low = bisect_right(self._starts, start)
         if low > 0:
             before = self._ends[low - 1]

@@ -9,8 +9,9 @@ Worked example, with blocks that begin at a, f and m, the range [c, z):
     now             visit c to f, take the count of f, visit m to z
     at revision 8   if block f has changed at 9, it is visited, too
 
-`KeyCounts` (`zetcd.mvcc.key_count`) keeps the counts and says in META up to which log entry. Counts of another entry
-than the store's last one are not believed: version 0.1.0, which knows nothing of them, has written since.
+`KeyCounts` (`zetcd.mvcc.key_count`) maintains the counts, and records in META the last log entry that they include.
+If that is not the store's last entry, the counts are ignored: version 0.1.0, which does not maintain them, has
+written since.
 """
 
 from __future__ import annotations
@@ -25,9 +26,9 @@ from zetcd.mvcc.revision import ENTRY_BYTES, ENTRY_FLAGS, TOMBSTONE
 from zetcd.mvcc.state import StoreState
 from zetcd.scalars import Revision
 
-#: Start of the first block: no key is less.
+#: Start of the first block, which is the smallest possible key.
 FIRST: Final = b"\0"
-#: Live keys of a block that were not counted yet.
+#: The live-key count of a block that has not been counted yet.
 UNCOUNTED: Final = -1
 
 #: Key in META of the index and the version that `COUNTED_AT` packs.
@@ -37,12 +38,12 @@ COUNTED_AT: Final = struct.Struct(">QQ")
 #: Live keys, index keys, revision.
 BLOCK: Final = struct.Struct(">qQQ")
 
-#: Flags of entries that are no live key.
+#: Flag values of tombstone entries.
 _DEAD_FLAGS: Final = bytes([flags for flags in range(256) if flags & TOMBSTONE])
 
 
 def live_count(entries: Sequence[bytes]) -> int:
-    """Return how many of these index entries are no tombstones."""
+    """Return how many of these index entries are not tombstones."""
     flags = b"".join(entries)[ENTRY_FLAGS::ENTRY_BYTES]
     return len(flags.translate(None, _DEAD_FLAGS))
 
@@ -56,11 +57,11 @@ class KeyBlocks:
     __slots__ = ("_changed", "_live", "_sizes", "_starts", "_version")
 
     def __init__(self) -> None:
-        """Know of no counts."""
+        """Start without counts."""
         self._forget()
 
     def _forget(self) -> None:
-        #: 0 = there are no counts that may be believed.
+        #: Version of the loaded counts; 0 if there are no valid counts.
         self._version = 0
         self._starts: list[bytes] = [FIRST]
         self._live: list[int] = [UNCOUNTED]
@@ -68,7 +69,7 @@ class KeyBlocks:
         self._changed: list[Revision] = [0]
 
     def refresh(self, transaction: ReadTransaction | WriteTransaction, state: StoreState) -> None:
-        """See the counts that belong to ``state``, which is that of the transaction."""
+        """Load the counts that belong to ``state``, which must be the transaction's state."""
         counted_at = transaction.table(Table.META).get(COUNTED_AT_KEY)
         index, version = (0, 0) if counted_at is None else COUNTED_AT.unpack(counted_at)
         if counted_at is None or index != state.consistent_index:
@@ -137,5 +138,5 @@ class KeyBlocks:
         return is_known and self._live[position] == 0
 
     def _end(self, position: int) -> bytes | None:
-        """Return where a block ends; None = with the last key."""
+        """Return the end of a block; None for the last block."""
         return self._starts[position + 1] if position + 1 < len(self._starts) else None

@@ -1,4 +1,4 @@
-"""Keeps the counts of `zetcd.mvcc.key_blocks` right; pure.
+"""Maintains the counts of `zetcd.mvcc.key_blocks`; pure.
 
 The one writer of the store has a `KeyCounts`. It is told of each key that is created or deleted, and saves the blocks
 that changed in the transaction of the change. Everything else is done in steps between other work:
@@ -28,7 +28,7 @@ from zetcd.scalars import Revision
 
 #: Index keys of a new block: counting a range visits about as many at its edges.
 BLOCK_KEYS: Final = 512
-#: Index keys of a block that is to be cut.
+#: Number of index keys above which a block is split.
 _BLOCK_KEYS_MAX: Final = 2 * BLOCK_KEYS
 #: Blocks made in one step: below a millisecond.
 _STEP_BLOCKS: Final = 8
@@ -45,11 +45,11 @@ class KeyCounts(KeyBlocks):
     __slots__ = ("_due", "_is_new", "_touched")
 
     def __init__(self) -> None:
-        """Know of no counts."""
+        """Start without counts."""
         super().__init__()
         #: Positions of the blocks that are to be saved.
         self._touched: dict[int, None] = {0: None}
-        #: What the table has is worth nothing.
+        #: The table's content is invalid, and must be rewritten.
         self._is_new = True
         self._due = list(self._starts)
 
@@ -62,7 +62,7 @@ class KeyCounts(KeyBlocks):
             self._find_due()
 
     def refresh(self, transaction: ReadTransaction | WriteTransaction, state: StoreState) -> None:
-        """Do nothing: they are always those of the open transaction."""
+        """Do nothing, because the writer's counts always match the open transaction."""
 
     @property
     def total(self) -> int | None:
@@ -76,11 +76,11 @@ class KeyCounts(KeyBlocks):
 
     @property
     def has_step(self) -> bool:
-        """Call `step` between other transactions."""
+        """Whether `step` has work to do between other transactions."""
         return bool(self._due)
 
     def created(self, place: bytes, revision: Revision) -> None:
-        """Count a key in; ``place`` is its index key."""
+        """Count a created key; ``place`` is its index key."""
         position = bisect_right(self._starts, place) - 1
         if self._live[position] == UNCOUNTED:
             return
@@ -93,7 +93,7 @@ class KeyCounts(KeyBlocks):
             self._due.append(self._starts[position])
 
     def deleted(self, place: bytes, revision: Revision) -> None:
-        """Count a key out."""
+        """Subtract a deleted key from its block's count."""
         position = bisect_right(self._starts, place) - 1
         if self._live[position] != UNCOUNTED:
             self._live[position] -= 1
@@ -149,7 +149,7 @@ class KeyCounts(KeyBlocks):
         self._touched.update(dict.fromkeys(range(position, position + len(starts))))
 
     def join(self, transaction: WriteTransaction) -> None:
-        """Make one block of neighbours that have few keys left; the caller saves it in the same transaction."""
+        """Merge neighbouring blocks that have few keys left. The caller saves them in the same transaction."""
         assert self._is_new or not self._touched, "changes were not saved"
         table = transaction.table(Table.COUNT)
         kept: list[int] = []

@@ -169,7 +169,7 @@ class KeyScan:
             self._start, self._stop = max(self._start, left[0][:PLAIN_BYTES_MAX]), left[1]
 
     def _pass(self, place: bytes) -> None:
-        """Leave an index key behind."""
+        """Move the scan past an index key."""
         if self._is_descending:
             self._stop = place
         else:

@@ -12,9 +12,9 @@ from zetcd.mvcc.slices import STEP_KEYS_MAX, Slicer
 from zetcd.mvcc.view import View
 from zetcd.scalars import LeaseID
 
-#: No key is less.
+#: The smallest possible key.
 _FIRST: Final = b"\0"
-#: The keys of a lease with no more than this are all checked.
+#: If a lease has at most this many keys, all of them are checked.
 _FEW_KEYS: Final = 16
 
 
@@ -44,7 +44,7 @@ def lease_slices(
 def first_keys(
     view: View, transaction: ReadTransaction | WriteTransaction, lease: LeaseID
 ) -> list[bytes]:
-    """Return a few keys of a lease; ``view`` is of ``transaction``."""
+    """Return a few keys of a lease; ``view`` belongs to ``transaction``."""
     places = transaction.table(Table.LEASE_KEYS).values_from(pack_lease(lease), _FIRST, _FEW_KEYS)
     return [view.whole_key(place) for place in places]
 
@@ -61,9 +61,9 @@ def deciding_keys(
     lease holds one of them. So the cost depends on the ranges, not on the lease.
 
     Args:
-        view: Of ``transaction``.
+        view: A view of ``transaction``.
         transaction: Where to read.
-        lease: Its id.
+        lease: The lease's id.
         ranges: Start and end of each; None = it has no end.
     """
     attached, packed = transaction.table(Table.LEASE_KEYS), pack_lease(lease)
@@ -79,7 +79,7 @@ def deciding_keys(
 
 
 def _places_at(attached: ReadTable, packed: bytes, bound: bytes) -> list[bytes]:
-    """Return index keys of a lease among which is its first key from ``bound`` on."""
+    """Return some index keys of a lease, including its first key at or after ``bound``."""
     if len(bound) <= PLAIN_BYTES_MAX:
         return attached.values_from(packed, bound, 1)
     # The index does not order long keys of the same head: all of them count, and the key after them.

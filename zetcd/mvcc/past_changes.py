@@ -34,9 +34,8 @@ def read_past_changes(
 ) -> ChangesSlice:
     """Return the changes from ``start_revision`` on, whole revisions only.
 
-    A slice ends after the revision in which a bound is reached, so it has at least one revision if
-    there is any. Revisions that changed nothing any more, because compaction dropped all they did,
-    are missing.
+    A slice ends after the revision in which a limit is reached, so it contains at least one revision if any exists.
+    Revisions whose changes have all been compacted are omitted.
 
     Args:
         view: A fresh view.

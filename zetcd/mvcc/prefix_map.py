@@ -1,4 +1,4 @@
-"""Finds what is said of the prefixes of a key.
+"""Looks up the items that are registered for the prefixes of a key.
 
 The cost is one lookup for each different length of a prefix, however many prefixes there are.
 """

@@ -38,7 +38,7 @@ from zetcd.scalars import Revision, Term
 
 #: Keys that `RangeCursor` visits in one step at most to count them, once it has returned all it may.
 COUNT_STEP_KEYS_MAX: Final = 10_000
-#: The same in the step that returns the last keys: enough for the edges of the range.
+#: The same limit for the step that returns the last keys. It is enough for the edges of the range.
 _EDGE_KEYS_MAX: Final = 4 * BLOCK_KEYS
 #: Work after which a step stops searching, and index keys of one batch of that search.
 _SEARCH_WORK_MAX: Final = 512
@@ -90,7 +90,7 @@ class RangeChunk:
     """The result of one step: a part of the answer, which may be empty."""
 
     kvs: tuple[KeyValue, ...]
-    #: Nothing follows; ``count`` and ``more`` are meant.
+    #: This is the last chunk, so ``count`` and ``more`` are valid.
     is_last: bool
     #: Keys in the whole range; 0 unless ``is_last``.
     count: int = 0
@@ -101,17 +101,18 @@ class RangeChunk:
 
 
 class ListCounts:
-    """How many keys are left of lists that clients read page by page.
+    """Caches the number of remaining keys for lists that clients read page by page.
 
-    Each page has the count of all that is left (etcd). At an older revision, blocks of keys that have changed since
-    must be visited for that (`key_blocks`), page after page. But the next page has those that this one has, less its
-    own. So the newest `_LISTS_MAX` places are remembered where a page ended, or began: it may be asked for again.
+    As in etcd, each page reports how many keys remain. At an older revision, computing that would visit every block
+    that has changed since (`key_blocks`), for each page. But the next page's count is this page's count minus its
+    keys. So the cache holds the newest `_LISTS_MAX` positions at which a page ended or began; a page may be
+    requested again.
     """
 
     __slots__ = ("_left",)
 
     def __init__(self) -> None:
-        """Know nothing."""
+        """Start with an empty cache."""
         self._left: dict[tuple[Revision, bytes, bytes], int] = {}
 
     def note(self, revision: Revision, key: bytes, range_end: bytes, left: int) -> None:
@@ -149,7 +150,7 @@ class RangeCursor:
         Args:
             request: One that `validation.check_range` accepts.
             counts: Shared by the lists of one store.
-            recent: The same.
+            recent: Also shared by the lists of one store.
             is_pinned: False: the store does not change between steps, and the current revision includes the
                 changes of the open write transaction.
             sort_bytes_max: A sort that needs more memory takes several passes.
@@ -172,7 +173,7 @@ class RangeCursor:
         #: The encoded keys of the last step, and the bytes of their keys and values.
         self.encoded_kvs: list[bytes] = []
         self.encoded_bytes = 0
-        #: Next in the answer, and not yet read.
+        #: The next keys of the response, whose values have not been read yet.
         self._found: list[Found] = []
         self._returned_count = 0
         self._last_key = b""
@@ -181,7 +182,7 @@ class RangeCursor:
 
     @property
     def held_bytes(self) -> int:
-        """The memory of its sort."""
+        """The memory that the cursor's sort holds."""
         return self._reading.held_bytes
 
     @property

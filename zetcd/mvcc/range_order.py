@@ -4,7 +4,7 @@ What is sorted is one short record for each key, never the key itself:
 
     sort field │ position in key order (4 bytes) │ revision of the key's record (12 bytes)
 
-So ties stay in key order, whichever way is sorted, as in etcd.
+As in etcd, ties therefore stay in key order in both sort directions.
 """
 
 from __future__ import annotations
@@ -46,7 +46,7 @@ def is_filtered(request: RangeRequest) -> bool:
 
 
 def is_cut_before_sorting(request: RangeRequest) -> bool:
-    """Return whether the first keys by name are sorted rather than the first ones of all when sorted.
+    """Return whether the limit is applied in key order before the sort, rather than after it.
 
     That is what etcd does with a target and no order: it takes one key more than the limit, and sorts those.
     """

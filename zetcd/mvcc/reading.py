@@ -9,7 +9,7 @@ from zetcd.scalars import Revision
 
 #: Work is counted in keys that are read with their values, about 2 µs each. This many bytes cost as much.
 BYTES_PER_WORK: Final = 1_024
-#: Index keys that are scanned for as much.
+#: Number of index keys that can be scanned for one unit of work.
 SCANNED_KEYS_PER_WORK: Final = 4
 #: Bytes that one sort holds at most, unless its caller says otherwise.
 SORT_BYTES_MAX: Final = 256 * 1024 * 1024
@@ -25,8 +25,8 @@ class Reading:
         self.view: View
         #: None = the newest state, with the changes of an open write transaction.
         self.revision: Revision | None = None
-        #: Done in this step.
+        #: Work done in this step.
         self.work = 0
-        #: What its sorts hold between steps.
+        #: Memory that the read's sorts hold between steps.
         self.held_bytes = 0
         self.sort_bytes_max = sort_bytes_max

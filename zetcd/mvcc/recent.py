@@ -1,7 +1,7 @@
-"""Remembers what lists have read, because most lists read what another one has just read; pure.
+"""A pure cache of the keys that lists have read. Most lists read what another list has just read.
 
-An index entry names one change, for ever. So what it stands for never changes, and the entry is all that must be read
-of a key that is known. One object serves the readers of one store.
+An index entry permanently identifies one change, so cached keys never go stale, and only their index entries must
+be read. One cache serves all readers of a store.
 """
 
 from __future__ import annotations
@@ -10,11 +10,11 @@ from typing import Final
 
 from zetcd.messages.kv import KeyValue
 
-#: Bytes that are remembered at most, before all is forgotten.
+#: Size at which the cache is cleared.
 _BYTES_MAX: Final = 8 * 1024 * 1024
-#: What a key takes beside its own bytes and those of its value.
+#: Memory overhead of a cached key, in addition to its key and value.
 _KEY_COST_BYTES: Final = 250
-#: Reading a larger value costs little beside copying it.
+#: Size limit of a cached value. Reading a larger value costs little more than copying it.
 _VALUE_BYTES_MAX: Final = 4 * 1024
 
 
@@ -24,17 +24,17 @@ class RecentKeys:
     __slots__ = ("_bytes", "_kvs")
 
     def __init__(self) -> None:
-        """Know nothing."""
+        """Start with an empty cache."""
         self._kvs: dict[bytes, KeyValue] = {}
         self._bytes = 0
 
     def known(self, entries: list[bytes]) -> list[KeyValue | None]:
-        """Return what each entry stands for, None = not known."""
+        """Return the cached key for each index entry, or None where there is none."""
         get = self._kvs.get
         return [get(entry) for entry in entries]
 
     def note(self, entry: bytes, kv: KeyValue) -> None:
-        """Remember what ``entry`` stands for."""
+        """Cache the key that belongs to ``entry``."""
         if len(kv.value) > _VALUE_BYTES_MAX:
             return
         if self._bytes > _BYTES_MAX:

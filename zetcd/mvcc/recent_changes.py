@@ -16,22 +16,22 @@ from zetcd.mvcc.backend import ReadTable
 from zetcd.mvcc.revision import ENTRY_FLAGS, TOMBSTONE
 from zetcd.scalars import LeaseID
 
-#: Keys that are remembered, and leases: below a megabyte with usual keys. Beyond it the older half is forgotten.
+#: Limit on remembered keys, and on leases: under a megabyte with typical keys. Beyond it, the older half is dropped.
 REMEMBERED_MAX: Final = 2_048
 
 
 class RecentChanges:
-    """One for all transactions of a writer; it is worth nothing after one of them was discarded."""
+    """A writer's recent changes, shared by all of its transactions. Aborting one of them invalidates this record."""
 
     __slots__ = ("_attached", "_entries", "_sorted")
 
     def __init__(self) -> None:
-        """Remember nothing."""
+        """Start empty."""
         #: The newest entry by index key.
         self._entries: dict[bytes, bytes] = {}
         #: The keys of `_entries` in order; None until a range needs them.
         self._sorted: list[bytes] | None = None
-        #: How many keys a lease has at least; never 0.
+        #: A lower bound on the number of keys of each lease; never 0.
         self._attached: dict[LeaseID, int] = {}
 
     def wrote(self, place: bytes, entry: bytes) -> None:
@@ -63,7 +63,7 @@ class RecentChanges:
     def check_range(
         self, index: ReadTable, start: bytes, stop: bytes | None, items: list[tuple[bytes, bytes]]
     ) -> None:
-        """Do as `check_entry` for ``[start, stop)``, where the index has exactly ``items``."""
+        """Apply `check_entry` to ``[start, stop)``, in which the index has exactly ``items``."""
         places = self._sorted
         if places is None:
             places = self._sorted = sorted(self._entries)

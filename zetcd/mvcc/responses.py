@@ -106,7 +106,7 @@ def range_chunks(view: View, request: RangeRequest, slicer: Slicer) -> Iterator[
 def range_response(
     view: View, request: RangeRequest, header: ResponseHeader, slicer: Slicer, room: ResponseRoom
 ) -> RangeResponse:
-    """Return what `execute_range` returns; it is only good for being encoded."""
+    """Return the same response as `execute_range`, in a form that can only be encoded."""
     if not room.is_exceeded:
         keys = KeyList(room)
         for chunk in range_chunks(view, request, slicer):

@@ -22,7 +22,7 @@ RUN_RECORDS: Final = 4_096
 _RUN_BYTES: Final = 1024 * 1024
 #: Bytes of a page; merging unpacks one page of each run.
 _PAGE_BYTES: Final = 4_096
-#: What Python adds to a page, and to a record that is not packed.
+#: Python's memory overhead for a page, and for an unpacked record.
 _PAGE_COST_BYTES: Final = 160
 _RECORD_COST_BYTES: Final = 48
 #: Pages from which a new upper bound is chosen.

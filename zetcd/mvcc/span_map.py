@@ -13,7 +13,7 @@ from zetcd.mvcc.index_key import TO_END, scan_bounds
 
 Item = TypeVar("Item")
 
-#: The index keys from the first one on and before the second one; None = to the end.
+#: A half-open range of index keys. An end of None means that the range is unbounded.
 Span: TypeAlias = tuple[bytes, bytes | None]
 
 

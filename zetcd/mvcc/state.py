@@ -1,4 +1,4 @@
-"""The one record that says how far the store is; written with every transaction.
+"""The record of the store's applied index and revisions, which every transaction writes.
 
 It sits in table META under `STATE_KEY`, so that the consistent index and the changes it stands for
 are one transaction, and so that the current revision does not depend on which keys survive.
@@ -21,7 +21,7 @@ STATE_BYTES: Final = _STATE.size
 
 @dataclass(slots=True)
 class StoreState:
-    """How far the store is. Mutated by the applier only; readers load their own copy."""
+    """The store's applied index and revisions. Only the applier changes it; readers load their own copy."""
 
     #: Index of the last applied entry; 0 = none.
     consistent_index: Index = 0
@@ -29,7 +29,7 @@ class StoreState:
     applied_term: Term = 0
     #: Main revision of the last change; an empty store is at 1, as in etcd.
     current_revision: Revision = 1
-    #: History before it is not readable; 0 = never compacted.
+    #: The oldest readable revision; 0 if the store was never compacted.
     compact_revision: Revision = 0
     #: Everything that compaction at this revision drops has been removed; <= compact_revision.
     compact_finished_revision: Revision = 0

@@ -39,7 +39,7 @@ from zetcd.scalars import LeaseID, Revision
 
 #: Deletions of one transaction that are listed as events. Watch reads further ones from the store.
 LISTED_EVENTS_MAX: Final = 10_000
-#: Long keys, and values that a put keeps, use up one more of them for this many bytes.
+#: Each time this many bytes of long keys, or of values that a put keeps, are listed, they count as one more event.
 _LISTED_BYTES_PER_EVENT: Final = 1_024
 
 
@@ -86,7 +86,7 @@ class StoreWriter:
         self._recent = recent or RecentChanges()
         self._transaction = transaction
         self.state = state
-        #: Sees every change as soon as it is made.
+        #: A view that sees every change as soon as it is made.
         self.view = View(transaction, state, self._counts, self._recent)
         self._index = cast(WriteTable, self.view.index)
         self._append_record = cast(WriteTable, self.view.rev).append
@@ -99,7 +99,7 @@ class StoreWriter:
         self._listable = LISTED_EVENTS_MAX
         #: Keys that this writer has deleted.
         self.deletes = 0
-        #: Told of all work whose amount depends on the store.
+        #: Counts all work whose amount depends on the store's content.
         self.slicer = slicer or Slicer()
         #: The space that is left for keys in responses.
         self.room = ResponseRoom()
@@ -108,7 +108,7 @@ class StoreWriter:
 
     @property
     def _lease_keys(self) -> WriteTable:
-        """Most transactions need not open it."""
+        """The LEASE_KEYS table. It is opened on demand, because most transactions do not need it."""
         return self._transaction.table(Table.LEASE_KEYS)
 
     @property
@@ -169,7 +169,7 @@ class StoreWriter:
         )
 
     def execute_put(self, request: PutRequest) -> KeyValue | None:
-        """Execute a valid put in the open group; return the key before, if asked for."""
+        """Execute a valid put in the open group; return the previous key-value pair if it was requested."""
         key = request.key
         entry = self.view.newest(index_key(key))
         if not (request.prev_kv or request.ignore_value or request.ignore_lease):
@@ -267,7 +267,7 @@ class StoreWriter:
         self._recent.wrote(place, entry)
 
     def _detach(self, place: bytes, entry: bytes) -> None:
-        """Take a key from the lease that its record names."""
+        """Detach a key from the lease that its record names."""
         lease = lease_of(self.view.record(place, entry))
         if not self._lease_keys.discard(pack_lease(lease), place):
             raise self._lease_keys.damaged("a key names a lease that does not know it")

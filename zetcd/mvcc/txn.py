@@ -4,8 +4,7 @@ Four steps, so that a transaction that fails changes nothing:
 
     choose_path     evaluates every compare, nested ones included, against the state before the
                     transaction; the result says which branch runs at each level
-    check_path      everything that can fail in the chosen branches: leases, ignored fields of
-    missing
+    check_path      everything that can fail in the chosen branches: leases, ignored fields of missing
                     keys, revisions of ranges. All members come to the same result, also those that
                     then skip the ranges because nobody waits for their answer
     execute_path    the operations in order; a range sees the writes before it
@@ -85,7 +84,7 @@ def check_path(view: View, request: TxnRequest, path: TxnPath, leases: Container
             _check_lease(operation, leases)
         elif isinstance(operation, RangeRequest):
             if operation.revision < 0:
-                # As in etcd, though a range that stands alone reads the current revision then.
+                # etcd does the same, although outside a transaction such a range reads the current revision.
                 raise Compacted
             view.resolve_revision(operation.revision)
         elif isinstance(operation, TxnRequest):
@@ -93,7 +92,7 @@ def check_path(view: View, request: TxnRequest, path: TxnPath, leases: Container
 
 
 def check_put_state(view: View, request: PutRequest, leases: Container[LeaseID]) -> None:
-    """Check a put that stands alone; of two mistakes etcd names the lease first, unlike in a transaction.
+    """Check a put outside a transaction. Here etcd reports a bad lease before a missing key.
 
     Raises:
         LeaseNotFound: the lease is unknown.
@@ -142,7 +141,7 @@ def execute_path(
     Args:
         writer: Where to write.
         request: A transaction that `check_path` accepts.
-        path: Of `choose_path`, on the same state.
+        path: The result of `choose_path` on the same state.
         wants_responses: False skips what only the answer needs (ranges, previous values).
 
     Returns:

@@ -1,4 +1,4 @@
-"""How many keys and bytes count for each limit, and refusing what would be too much.
+"""Counts the keys and bytes under each limit, and refuses writes that would exceed it.
 
 A limit counts all keys in its spans, no matter who wrote them. The limit of a prefix refuses the writes of everybody.
 The limit of a user refuses only the writes of that user.
@@ -6,8 +6,8 @@ The limit of a user refuses only the writes of that user.
 Keys are counted with their newest values. History is not: members remove it at different times, and all must come to
 the same numbers.
 
-What was there before its limit is counted in slices, one with each entry of the log, so that a large prefix holds up
-nobody. `Use.place` says how far that is. Every member is as far at the same entry::
+Keys that existed before their limit are counted in slices, one with each log entry, so that a large prefix blocks
+nobody. `Use.place` is the position of that count, and is the same on every member at the same entry::
 
     keys below /a/     /a/1   /a/2   /a/3   /a/4   /a/5
                        counted       ▲ place: later keys are counted when it gets there
@@ -44,7 +44,7 @@ def holder_text(holder: Holder) -> str:
 
 
 class Use:
-    """What lies in the spans of one limit, and how much may."""
+    """The keys and bytes in the spans of one limit, and their maximums."""
 
     __slots__ = (
         "bytes_max",
@@ -67,7 +67,7 @@ class Use:
         place: bytes | None = None,
         skips_compacted: bool = False,
     ) -> None:
-        """Hold numbers. ``place`` is the next index key to count, None = all are counted."""
+        """Start with these counts. ``place`` is the next index key to count; None if all are counted."""
         self.holder = holder
         #: Ascending, without overlap.
         self.spans = spans
@@ -111,18 +111,18 @@ class Usage:
         """Continue with what was stored."""
         self._uses = {each.holder: each for each in uses}
         self._by_span = SpanMap([(span, use) for use in self.uses for span in use.spans])
-        #: Something that was there before its limit is not counted yet.
+        #: Some keys that existed before their limit have not been counted yet.
         self.is_counting = any(each.place is not None for each in self._uses.values())
         #: Uses whose numbers are not stored yet.
         self.changed_uses: dict[Holder, Use] = {}
 
     @property
     def uses(self) -> list[Use]:
-        """What there is, sorted: prefixes first, then users."""
+        """The usage of every limit, sorted: prefixes first, then users."""
         return [self._uses[holder] for holder in sorted(self._uses)]
 
     def note(self, key: bytes, before: int, after: int) -> None:
-        """Note that ``key`` has ``after`` bytes with its value, in place of ``before``; 0 = there is none."""
+        """Record that the size of ``key`` and its value went from ``before`` to ``after``; 0 = no such key."""
         place = index_key(key)
         for use in self._by_span.over(place):
             if use.place is None or place < use.place:
@@ -165,7 +165,7 @@ class Usage:
         user: str,
         slicer: Slicer,
     ) -> None:
-        """Take from ``growth`` what is deleted. Ranges may overlap, and each key is deleted once."""
+        """Subtract the deleted keys from ``growth``. Ranges may overlap, but each key is subtracted once."""
         deleted = IntervalSet()
         for each in deletes:
             deleted.add(each.key, each.range_end)
@@ -186,7 +186,7 @@ class Usage:
         bytes_max: int = SLICE_BYTES,
         slicer: Slicer | None = None,
     ) -> None:
-        """Count some of what was there before its limit: equally much on every member, or they would differ."""
+        """Count one slice of the keys that predate their limit. Every member must count the same slice."""
         keys_left, bytes_left = keys_max, bytes_max
         for place, uses in self._scans():
             if keys_left > 0 and bytes_left > 0:

@@ -1,4 +1,4 @@
-"""What is wrong with a request whatever the state of the store.
+"""Validates requests, as far as that is independent of the store's state.
 
 Gateways call these before they propose, and the applier again before it executes: both must come to
 the same result on every member. Errors and their texts are etcd's; see etcd's v3rpc key checks.
@@ -35,8 +35,7 @@ from zetcd.scalars import LeaseID
 #: Lease ids, revisions and limits are 64-bit signed numbers, as etcd's; MessagePack carries larger
 #: ones, and some of Python's functions refuse those in their own way.
 INT64_MAX: Final = 2**63 - 1
-#: Nesting of transactions at most, whatever a member is configured to; far below the decoder's own
-#: limit.
+#: Hard limit on the nesting of transactions, whatever the configuration. It is far below the decoder's own limit.
 TXN_DEPTH_MAX: Final = 64
 
 
@@ -104,10 +103,10 @@ def check_delete_range(request: DeleteRangeRequest) -> None:
 
 
 def check_lease_id(lease: LeaseID) -> None:
-    """Check that a lease id has 64 bits with sign.
+    """Check that a lease id fits into a signed 64-bit integer.
 
     Raises:
-        InvalidArgument: it has not.
+        InvalidArgument: the id does not fit.
     """
     if not -INT64_MAX - 1 <= lease <= INT64_MAX:
         raise InvalidArgument(field="lease", value=lease, limit="a signed 64-bit number")

@@ -77,8 +77,8 @@ class View:
         """Return the revision to read at; None = current (asked for with 0 or less, or by number).
 
         Raises:
-            FutureRev: it is not there yet.
-            Compacted: it is not there any more.
+            FutureRev: the revision has not been reached.
+            Compacted: the revision has been compacted.
         """
         if revision <= 0:
             return None
@@ -132,7 +132,7 @@ class View:
         return _within(ordered, key, None if stop is None else range_end)
 
     def live_of(self, newest: list[Found], revision: Revision | None) -> list[Found]:
-        """Return those of some index keys that are live at ``revision``, with their entries of then."""
+        """Return the given index keys that are live at ``revision``, with their entries at that revision."""
         bound = b"" if revision is None else entry_bound(revision)
         has_deleted = False
         for _, entry in newest:
@@ -239,7 +239,7 @@ class View:
     def _check(self, key: bytes, entry: bytes, record: bytes) -> None:
         """Raise `ReadTable.damaged` if a record is not the one of an index entry. The index has no checksums.
 
-        ``key`` is the whole key, its index key, or empty if it is not known. ``entry`` may end behind its revision.
+        ``key`` is the whole key, its index key, or empty if it is not known. ``entry`` may end after its revision.
         """
         is_same = len(entry) < ENTRY_BYTES or (
             record.startswith(entry[_ENTRY_CREATED:ENTRY_FLAGS])
@@ -258,7 +258,7 @@ class View:
         return KeyValue(key, create_revision, MAIN_MAX - main, version, b"", lease)
 
     def _live_at(self, newest: Iterator[Found], revision: Revision) -> Iterator[Found]:
-        """Yield index keys that were live at ``revision``, with their entry of then."""
+        """Yield the index keys that were live at ``revision``, with their entries at that revision."""
         bound = entry_bound(revision)
         for place, entry in newest:
             then: bytes | None = entry
@@ -291,9 +291,9 @@ def _key_value(key: bytes, head: tuple[int, ...], record: bytes) -> KeyValue:
 
 
 def _not_deleted(newest: Iterator[Found]) -> Iterator[Found]:
-    """Keep the index keys whose newest entry is no tombstone.
+    """Keep the index keys whose newest entry is not a tombstone.
 
-    No generator expression, here or below: mypyc would make a list of all keys of it.
+    This function and the next avoid generator expressions, which mypyc would turn into a list of all keys.
     """
     for item in newest:
         if not item[1][ENTRY_FLAGS] & TOMBSTONE:

@@ -82,24 +82,24 @@ class ReadOnly:
         # --- leader ---
         #: Reads that wait for the next round.
         self.waiting: list[ReadRequest] = []
-        #: When the oldest of them came.
+        #: When the oldest waiting read arrived.
         self.waiting_since: Ticks = 0
-        #: The round under way: id (0 = none), ...
+        #: Id of the current round; 0 if there is none.
         self.round_id = 0
-        #: ... commit index when it began, ...
+        #: The commit index at the start of the current round.
         self.index: Index = 0
-        #: ... what it will answer, who has acknowledged it, and when it is given up.
+        #: The current round's reads, the members that have acknowledged it, and its deadline.
         self.requests: list[ReadRequest] = []
         self.acknowledged: set[NodeID] = set()
         self.deadline: Ticks = 0
-        #: Voters that it has not asked.
+        #: Voters that the current round has not asked.
         self.unasked: list[NodeID] = []
         #: Members that confirmed the last round since the last tick.
         self.quickest: set[NodeID] = set()
         # --- follower ---
         #: Contexts for the next message to the leader.
         self.to_forward: list[int] = []
-        #: Asked, in the order of their ids.
+        #: Rounds that were forwarded to the leader, in the order of their ids.
         self.forwarded: deque[ForwardedRound] = deque()
         #: A heartbeat of this leader has come, and the log has what the leader counts on.
         self.has_heard_leader = False
@@ -133,7 +133,7 @@ class ReadOnly:
 
 
 def read_index(r: Raft, context: int) -> None:
-    """Take a read of this node."""
+    """Accept a read from this node."""
     if r.leader == 0:
         _refuse(r, context, RefusalReason.NO_LEADER)
     elif r.read_only.count >= r.options.reads_waiting_max:
@@ -147,14 +147,14 @@ def read_index(r: Raft, context: int) -> None:
 def handle_forward_read_index(r: Raft, m: ForwardReadIndex) -> None:
     """Take reads of another member; answer them at once if that member and this one are a majority.
 
-    The first leader of a later term had the votes of a majority before it committed anything. One of
-    these two would have given one: the other member not before it was asked, or it would not have
-    sent this in the present term, and this one not yet. So what was committed before the reads were
-    asked for, this leader has committed; see docs/decisions/0008-read-index.md.
+    The first leader of a later term needs a majority of votes before it commits anything, so it needs the vote of
+    one of these two members. The other member had not given it when the reads arrived, or it would not have sent
+    this message in the current term. This member has not given it yet. So this leader has committed everything that
+    was committed before the reads arrived; see docs/decisions/0008-read-index.md.
     """
     progress = r.progress.get(m.sender)
     if progress is not None:
-        # It is there, so a probe that is not answered may be lost. Whether it hears us, a question cannot tell.
+        # The peer is alive, so an unanswered probe may have been lost. A request does not prove that it hears us.
         progress.is_probe_sent = False
     if r.is_leader and m.acknowledges and _is_confirmed_by(r, m.sender):
         _answer(r, m.sender, m.context, r.log.committed)
@@ -277,7 +277,7 @@ def handle_read_index_resp(r: Raft, m: ReadIndexResp) -> None:
         # The leader's commit index is of its own term. This store has reached it with other entries.
         divergence.diverge(r, m.sender, m.index)
         return
-    # What was asked earlier, and whose answer is late or lost, may use the newer index as well.
+    # Earlier rounds whose response is late or lost may use the newer index too.
     while forwarded and forwarded[0].round_id <= m.context:
         for context in forwarded.popleft().contexts:
             r.read_states.append(ReadState(context, m.index))

@@ -19,7 +19,7 @@ from zetcd.scalars import Index, NodeID, Term
 
 
 class RefusalReason(IntEnum):
-    """Why a proposal or a read was not taken; nothing has happened, so trying again is safe."""
+    """Why a proposal or a read was refused. It has had no effect, so a retry is safe."""
 
     #: No leader is known, or this node is not a member.
     NO_LEADER = 1
@@ -46,7 +46,7 @@ class RefusalReason(IntEnum):
 
     @property
     def is_too_many_requests(self) -> bool:
-        """Whether a limit is reached, as opposed to the cluster being unable."""
+        """Whether the cause is a limit, rather than an unavailable cluster."""
         return self in _LIMITS
 
 
@@ -78,7 +78,7 @@ class ReadState(msgspec.Struct, frozen=True, gc=False):
 
 
 class RefusedRead(msgspec.Struct, frozen=True, gc=False):
-    """Answers `RawNode.read_index` in the negative; asking again is safe."""
+    """Reports that a `RawNode.read_index` request was refused; a retry is safe."""
 
     context: int
     reason: RefusalReason
@@ -93,7 +93,7 @@ class Ready(msgspec.Struct, frozen=True, gc=False):
     messages: tuple[PeerMessage, ...] = ()
     #: The write for wal. Once it is durable, its ``responses`` are sent, or stepped if ``to`` is this node.
     append: StorageAppend | None = None
-    #: The state machine must become this snapshot before it applies anything after it.
+    #: The state machine must load this snapshot before it applies any later entry.
     snapshot: SnapshotMetadata | None = None
     #: Work for the apply actor.
     apply: StorageApply | None = None

@@ -15,7 +15,7 @@ Founding
         FounderQuery life=a  ────────────────────►
                              ◄──────────────────── FounderAnswer life=b accepted=a
 
-    A restored log has this way only, with founders that were restored to the same content. Index and term do
+    A restored log can be accepted only in this way, by founders restored to the same content. Index and term do
     not tell one backup from another, so a leader would add its entries to another store.
 
 Admission by a leader
@@ -52,7 +52,7 @@ if TYPE_CHECKING:
 
 
 class Answers:
-    """What others have said of new logs: of this one, and of their own."""
+    """What other members have reported about new logs, both this member's and their own."""
 
     __slots__ = ("admitted_index", "founders", "has_asked", "recovering_voter")
 
@@ -63,7 +63,7 @@ class Answers:
         self.founders: dict[NodeID, int] = {}
         #: Voter that has refused its vote in this campaign because it is recovering; 0 = none has.
         self.recovering_voter: NodeID = 0
-        #: The leader of this term has admitted this log, which agrees with its own up to here; 0 = it has not.
+        #: Index up to which this log matched when the current term's leader admitted it; 0 if it has not.
         self.admitted_index: Index = 0
 
 
@@ -72,11 +72,11 @@ class NewLog(NamedTuple):
 
     #: The other founders may admit this log. If false, only a leader may.
     is_founding: bool
-    #: Founders that have not accepted it; empty unless founding.
+    #: Founders that have not accepted this log; empty unless founding.
     missing: tuple[NodeID, ...]
-    #: Some of them know an older log of this member.
+    #: The missing founders that know an older log of this member.
     refusing: tuple[NodeID, ...]
-    #: Revision of the backup with which it began; 0 = none.
+    #: Revision of the backup from which the log was restored; 0 = none.
     restored_revision: int = 0
 
 
@@ -153,13 +153,13 @@ def handle_founder_query(r: Raft, m: FounderQuery) -> None:
         FounderAnswer(r.node_id, m.sender, 0, r.life.id, m.life if is_accepted else 0)
     )
     if is_open and r.answers.founders.get(m.sender) != m.life:
-        # It has just come, or come back with another log: what was asked before is lost.
+        # The sender has just started, or returned with another log, so any earlier query to it is lost.
         r.answers.founders.pop(m.sender, None)
         r.messages.append(_query(r, m.sender))
 
 
 def handle_founder_answer(r: Raft, m: FounderAnswer) -> None:
-    """Count an answer, and count oneself once all have accepted."""
+    """Record a founder's answer. Once all founders have accepted this log, it counts towards quorums."""
     if is_founding(r) and m.accepted_life in (0, r.life.id):
         r.answers.founders[m.sender] = m.life if m.accepted_life else 0
         _found_if_accepted(r)
@@ -201,9 +201,10 @@ def note_log_id(r: Raft, m: HeartbeatResp, progress: Progress) -> Progress:
 
 
 def note_refusal(m: AppendResp, progress: Progress) -> None:
-    """Forget how far a recovering log seemed to be, if it refuses just that: the peer has another log by now.
+    """Reset a recovering peer's match index if it rejects that very index, because it then has another log.
 
-    The disk that was lost may be back, or what was said of it was late. Nothing was counted meanwhile.
+    The lost disk may have returned, or a message about it may have been delayed. The index was never counted
+    towards a quorum.
     """
     if progress.recovering_log_id and 0 < progress.match_index == m.index:
         if progress.state is ProgressState.REPLICATE:
@@ -212,9 +213,10 @@ def note_refusal(m: AppendResp, progress: Progress) -> None:
 
 
 def supersede_if_due(r: Raft, peer: NodeID, progress: Progress) -> None:
-    """Supersede the older logs of ``peer`` once the new one lacks nothing but the word that it counts.
+    """Supersede the older logs of ``peer`` once its new log lacks nothing but admission.
 
-    Not earlier: while it catches up, or the others are away, the old disk may come back and is needed.
+    This must not happen earlier. While the new log catches up, or while other members are down, the old disk may
+    return and be needed.
     """
     has_caught_up = progress.match_index >= progress.admission_index
     if not progress.is_recorded and has_caught_up and _is_secured(r, peer, progress):
@@ -234,14 +236,14 @@ def admission(r: Raft, peer: NodeID, progress: Progress) -> tuple[int, Index]:
 def _is_secured(r: Raft, peer: NodeID, progress: Progress) -> bool:
     """Return whether the entry that ``peer`` waits for is on the disks of a majority of the *other* voters.
 
-    Of an even number that is one less than commits it, and of two it is this leader alone.
+    With an even number of voters, that is one fewer than a commit needs. With two, it is this leader alone.
     """
     indexes = [counted_index(r, voter) for voter in r.conf.voters if voter != peer]
     return quorum.committed_index(indexes) >= progress.admission_index
 
 
 def counted_index(r: Raft, voter: NodeID) -> Index:
-    """Return up to where the leader may count a voter as having the log on its disk."""
+    """Return the index up to which the leader may count the log as durable on a voter."""
     if voter == r.node_id:
         return r.log.durable
     progress = r.progress[voter]
@@ -252,10 +254,10 @@ def counted_index(r: Raft, voter: NodeID) -> Index:
 
 
 def handle_admission(r: Raft, m: Heartbeat) -> None:
-    """Count from now on, if the leader says so and its entry is on the own disk.
+    """Stop recovering if the leader admits this log and the admission entry is durable here.
 
-    It says so until it has heard an acknowledgement of that entry, or a later one: any other may be that of
-    the log that was lost.
+    The leader repeats the admission until that entry or a later one is acknowledged. Any earlier acknowledgement
+    may have come from the lost log.
     """
     log = r.log
     # A snapshot may have brought the entry. With an entry of this term a log has all before it, too.
@@ -278,8 +280,8 @@ def handle_admission(r: Raft, m: Heartbeat) -> None:
 def is_taken_for_recovering(r: Raft, m: Heartbeat) -> bool:
     """Return whether the leader waits for this log to have an entry, though it counts already.
 
-    A late answer from before its admission made the leader admit it again. Until then it ignores what this
-    member acknowledges, so that it has to be told in the same way as by a recovering one how far the log is.
+    A delayed response from before the admission has made the leader admit this log again. Meanwhile the leader
+    ignores this member's acknowledgements, so the member must report its progress as a recovering one does.
     """
     return (
         m.admitted_life != 0 and m.admitted_life == r.life.id and r.log.durable < m.admitted_index
@@ -289,10 +291,11 @@ def is_taken_for_recovering(r: Raft, m: Heartbeat) -> bool:
 def follow_without_admission(r: Raft, m: Heartbeat) -> bool:
     """Get entries from a leader that knows nothing of new logs; return whether it is still to be followed.
 
-    It sends on only when something is acknowledged. What is committed may be: it has its quorum already.
+    Such a leader sends more only after an acknowledgement. Acknowledging committed entries is safe, because they
+    already have a quorum.
     """
     if m.commit > r.log.last_index:
-        # It counts on the log that was lost, and would never send that again. The next leader knows nothing yet.
+        # The leader relies on the lost log, and would never resend its entries. A new leader starts from scratch.
         r.say("ends a term whose leader counts on the log that was lost")
         r.become_follower(r.term + 1, 0)
         return False
@@ -302,7 +305,7 @@ def follow_without_admission(r: Raft, m: Heartbeat) -> bool:
 
 
 def agreed_index(r: Raft) -> Index:
-    """Return up to where a recovering log has the leader's entries on its disk."""
+    """Return the index up to which a recovering log has the leader's entries on its disk."""
     return min(max(r.log.agreed, r.log.committed), r.log.durable)
 
 
@@ -310,7 +313,7 @@ def agreed_index(r: Raft) -> Index:
 
 
 def may_lead_alone(r: Raft) -> bool:
-    """Return whether the own vote is enough: the only other voter is recovering.
+    """Return whether this member's own vote is enough, because the only other voter is recovering.
 
     Whatever two members have committed is on both disks. So it is in this log, if this log knows who the
     members are: it has the newest change of the membership, and none that may be committed already.

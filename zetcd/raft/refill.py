@@ -26,7 +26,7 @@ if TYPE_CHECKING:
 
 
 def load_or_ask(r: Raft, snapshot: SnapshotMetadata, missing_index: Index) -> None:
-    """Let apply begin with the own ``snapshot``, unless it has looked for that in vain."""
+    """Make apply load the local ``snapshot``, or ask the leader for one if apply has found it missing."""
     if 0 < missing_index <= snapshot.index:
         r.applying.wanted_snapshot = snapshot.index
         r.applying.snapshot_to_load = None

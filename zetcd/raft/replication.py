@@ -60,7 +60,7 @@ def _wants_append(r: Raft, progress: Progress) -> bool:
         if progress.next_index <= log.last_index and not window.is_full:
             # A peer that leaves many messages unanswered is sent fewer and larger ones, one for each tick.
             return progress.is_turn_due or len(window) < r.options.paced_messages_min
-        # News of a commit, unless it concerns only what was not sent yet and so will tell itself.
+        # Send a commit update, unless it covers only unsent entries, which will carry the commit index themselves.
         sent = progress.sent_commit
         return (
             log.committed > sent
@@ -71,13 +71,13 @@ def _wants_append(r: Raft, progress: Progress) -> bool:
 
 
 def _is_news_urgent(progress: Progress) -> bool:
-    """Return whether the news of a commit may not wait for company."""
+    """Return whether a commit update must be sent now, rather than with the next entries."""
     is_awaited = progress.is_awaited or progress.sent_commit < progress.awaited_index
     return is_awaited or progress.is_news_due
 
 
 def tick(r: Raft) -> None:
-    """Let deferred news of commits leave, and the message of this tick to a peer that is slow."""
+    """Make deferred commit updates due, and allow each slow peer one message in this tick."""
     committed = r.log.committed
     for progress in r.progress.values():
         progress.is_turn_due = True
@@ -134,7 +134,7 @@ def _emit_append(
 def _send_snapshot(r: Raft, peer: NodeID, progress: Progress) -> None:
     """Offer the newest snapshot to a peer that needs compacted entries (Raft §7)."""
     snapshot = r.snapshot
-    # Not to a peer that is silent: it could not take it, and would be deaf to entries meanwhile.
+    # Skip a silent peer: it could not fetch the snapshot, and would be sent no entries meanwhile.
     if snapshot is None or snapshot.index < r.log.snapshot_index or not progress.recent_active:
         if progress.state is ProgressState.REPLICATE:
             progress.become_probe()
@@ -151,10 +151,10 @@ def _offer(r: Raft, peer: NodeID, progress: Progress, snapshot: SnapshotMetadata
 
 
 def offer_snapshots_again(r: Raft) -> None:
-    """Offer a snapshot again to every peer that still waits for one and is there.
+    """Offer a snapshot again to every active peer that still waits for one.
 
-    It may have lost the offer, or the bytes, in a crash. The same one, as long as the log continues from
-    there: the peer may be about to have it, and would have to start over.
+    The peer may have lost the offer or the file in a crash. The same snapshot is offered as long as the log
+    continues from it, because the peer may have nearly fetched it and would otherwise start over.
     """
     for peer, progress in r.progress.items():
         if progress.state is not ProgressState.SNAPSHOT or not progress.recent_active:
@@ -167,12 +167,12 @@ def offer_snapshots_again(r: Raft) -> None:
 
 
 def handle_snapshot_failed(r: Raft, m: SnapshotFailed) -> None:
-    """Offer a newer snapshot, if there is one: that one is gone, or damaged on the own disk."""
+    """Offer a newer snapshot, if there is one, because the offered one is gone or damaged on this member's disk."""
     progress = r.progress.get(m.sender)
     if progress is None:
         return
     progress.recent_active = True
-    # Else the next offer is soon enough: there is only this one.
+    # Without a newer snapshot, the next periodic offer is soon enough.
     is_newer = r.snapshot is not None and r.snapshot.index > m.index
     if progress.pending_snapshot == m.index and is_newer:
         _send_snapshot(r, m.sender, progress)
@@ -191,7 +191,7 @@ def handle_append_resp(r: Raft, m: AppendResp) -> None:
         _step_back(r, m, progress)
         return
     if m.index < progress.admission_index:
-        # Perhaps the word of a log that was lost since. It counts for nothing, but tells where to continue.
+        # This may come from a log that was lost since. It counts towards no quorum, but shows where to continue.
         _note_match(r, progress, m.index)
         return
     is_admitted = progress.recovering_log_id != 0
@@ -212,7 +212,7 @@ def _note_match(r: Raft, progress: Progress, index: Index) -> bool:
     if progress.state is ProgressState.REPLICATE:
         progress.inflights.free_le(index)
     elif progress.state is ProgressState.PROBE or index + 1 >= r.log.first_index:
-        # Out of SNAPSHOT as soon as the log can take over, whichever way the peer got so far.
+        # Leave SNAPSHOT as soon as the log can take over, however the peer reached this index.
         progress.become_replicate()
     return True
 
@@ -238,13 +238,13 @@ def _step_back(r: Raft, m: AppendResp, progress: Progress) -> None:
 
 
 def handle_heartbeat_resp(r: Raft, m: HeartbeatResp) -> None:
-    """Learn that a peer is there, and that it took us for the leader when it answered."""
+    """Record that a peer is alive, and that it accepted this member as its leader when it answered."""
     progress = r.progress.get(m.sender)
     if progress is None:
         return
     if m.life:
         progress = recovery.note_log_id(r, m, progress)
-        # 0 says nothing, but where the next entry is the first one: there is nothing before it to agree on.
+        # An index of 0 is informative only if the next entry is the first one, so that there is nothing to match.
         if (m.agreed_index or progress.next_index == 1) and m.agreed_index <= r.log.last_index:
             _note_match(r, progress, m.agreed_index)
         recovery.supersede_if_due(r, m.sender, progress)
@@ -255,7 +255,7 @@ def handle_heartbeat_resp(r: Raft, m: HeartbeatResp) -> None:
     priority.note_answer(r, progress, m.priority)
     progress.is_probe_sent = False
     if progress.state is ProgressState.PROBE and progress.next_index <= m.agreed_index:
-        # Its disk takes its time with the answer; if it loses this in a crash, it will refuse.
+        # The peer's slow disk delays its acknowledgement. If a crash loses the entries, it will reject later ones.
         progress.become_replicate()
         progress.next_index = min(m.agreed_index, r.log.last_index) + 1
     # Entries, or their answers, may have been lost, even all that fill the window. And a log that was
@@ -274,8 +274,8 @@ def handle_heartbeat_resp(r: Raft, m: HeartbeatResp) -> None:
 def maybe_commit(r: Raft) -> bool:
     """Commit what a majority has on disk, this member included once its own disk has it.
 
-    Only an entry of the own term commits by counting; older ones commit with it (Raft §5.4.2).
-    What follows a change of the members is committed by the new members, once the change has taken effect.
+    Only an entry of the current term is committed by counting replicas; older entries commit with it (Raft §5.4.2).
+    Entries after a membership change are committed by the new members, once the change has taken effect.
     """
     log = r.log
     index = quorum.committed_index([recovery.counted_index(r, voter) for voter in r.conf.voters])
@@ -324,7 +324,7 @@ def report_snapshot(r: Raft, peer: NodeID, *, is_ok: bool) -> None:
     if not is_ok:
         progress.pending_snapshot = 0
     progress.become_probe()
-    # One heartbeat later: the peer may still be loading what it has received.
+    # Probe only after the next heartbeat: the peer may still be loading the snapshot.
     progress.is_probe_sent = True
     r.say(f"snapshot for {peer:x} " + ("arrived" if is_ok else "failed"))
 

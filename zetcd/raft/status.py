@@ -1,4 +1,4 @@
-"""The read-only picture of a core, for status calls, metrics and tests."""
+"""The read-only status of a core, for status calls, metrics and tests."""
 
 from __future__ import annotations
 
@@ -29,22 +29,22 @@ class PeerStatus(msgspec.Struct, frozen=True, gc=False):
 
 
 class CoreStatus(msgspec.Struct, frozen=True, gc=False):
-    """One node; `RawNode.status`."""
+    """The status of one node, as returned by `RawNode.status`."""
 
     node_id: NodeID
     term: Term
     vote: NodeID
     leader: NodeID
     role: Role
-    #: Index just before the first entry of the log is ``first_index - 1``.
+    #: The first index of the log that is not compacted.
     first_index: Index
     last_index: Index
-    #: The own disk has everything up to here.
+    #: The last index that is durable on this member's disk.
     durable_index: Index
     committed: Index
-    #: Handed to apply.
+    #: The last index that was handed to apply.
     applying: Index
-    #: Reported by apply.
+    #: The last index that apply has reported as applied.
     applied: Index
     voters: tuple[NodeID, ...]
     learners: tuple[NodeID, ...]
@@ -55,13 +55,13 @@ class CoreStatus(msgspec.Struct, frozen=True, gc=False):
     transferee: NodeID
     #: Configuration changes are refused until this index is applied.
     pending_conf_index: Index
-    #: Bytes of entries not yet durable on the own disk.
+    #: Bytes of entries not yet durable on this member's disk.
     unstable_bytes: int
     #: Bytes of entries not yet committed.
     uncommitted_bytes: int
     #: Bytes of entries in memory.
     tail_bytes: int
-    #: How long the oldest write has been waiting for the own disk.
+    #: How long the oldest write has been waiting for this member's disk.
     unstable_ticks: Ticks
     #: Bytes, writes or time exceed their limits: the disk does not keep up.
     is_storage_stalled: bool

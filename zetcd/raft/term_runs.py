@@ -56,14 +56,14 @@ class TermRuns:
         terms.append(term)
 
     def truncate_from(self, index: Index) -> None:
-        """Forget ``index`` and everything behind it."""
+        """Forget ``index`` and everything after it."""
         firsts = self.firsts
         while firsts and firsts[-1] >= index:
             firsts.pop()
             self.terms.pop()
 
     def drop_before(self, index: Index) -> None:
-        """Forget everything before ``index``, which lies in a known run or just behind the log."""
+        """Forget everything before ``index``, which lies in a known run or just after the log."""
         place = bisect_right(self.firsts, index) - 1
         if place < 0:
             return

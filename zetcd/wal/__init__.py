@@ -1,9 +1,9 @@
-"""The write-ahead log: bytes to log and back. Pure; `zetcd.runtime.files.log_storage` does the disk.
+"""The format of the write-ahead log. This package is pure; `zetcd.runtime.files.log_storage` does the I/O.
 
 How it works
-    The log is a row of segments, files of 64 MiB that are allocated whole and read as zeros where
+    The log is a sequence of segments, files of 64 MiB that are allocated whole and read as zeros where
     nothing was written. A segment is a header and then batches. A batch is what one pwrite writes
-    and one fdatasync makes durable: a header, records, an end mark. Never more than one batch waits
+    and one fdatasync makes durable: a header, records, an end mark. At most one batch waits
     for its fdatasync, so only the last batch of the log can be torn.
 
     segment   names and headers of segments

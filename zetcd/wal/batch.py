@@ -21,7 +21,7 @@ from zetcd.scalars import Index
 from zetcd.wal.record import EntriesRecord, Record, encode_record
 from zetcd.wal.segment import SECTOR_BYTES, SEGMENT_HEADER_BYTES, SegmentHeader
 
-#: Batches start at multiples of this and have such a length; also the length of a batch header.
+#: A batch's offset and length are multiples of this value, which is also the length of its header.
 BATCH_ALIGNMENT_BYTES: Final = 64
 #: First bytes of a batch.
 BATCH_MAGIC: Final = b"zWB1"
@@ -33,7 +33,7 @@ END_MARK: Final = b"zetcdEND"
 TRAILER_BATCH_BYTES: Final = 128
 #: Longest batch: bounds what recovery reads at once, and keeps the length far from 32 bits.
 BATCH_BYTES_MAX: Final = 1 << 30
-#: The flags count from this bit on how many sectors of the batch hold nothing but zeros.
+#: From this bit up, the flags hold the number of sectors in the batch that contain only zeros.
 ZERO_SECTORS_SHIFT: Final = 8
 
 _ZERO_SECTOR: Final = bytes(SECTOR_BYTES)
@@ -43,7 +43,7 @@ _PADDING: Final = tuple(bytes(count) for count in range(BATCH_ALIGNMENT_BYTES))
 
 
 class BatchFlag(IntFlag):
-    """What else is to be known of a batch."""
+    """Flags in the header of a batch."""
 
     #: A trailer: the next segment was durable under its name or as ``next.tmp`` when this was written.
     NEXT_IS_PREPARED = 1
@@ -113,7 +113,7 @@ class Stop(IntEnum):
     MORE = 1
     #: The header is all zero: nothing was written here, or its sector is missing.
     ZERO = 2
-    #: Something is here, and it is not the next batch.
+    #: There is data here, but it is not the next batch.
     BAD = 3
 
 
@@ -155,7 +155,7 @@ def encode_batch(draft: BatchDraft, cursor: Cursor, *, last_index: Index, flags:
         flags |= (
             zero_sectors(draft.body, cursor.offset + BATCH_ALIGNMENT_BYTES) << ZERO_SECTORS_SHIFT
         )
-    # By position: keywords make the call much slower.
+    # The arguments are positional because keywords make the call much slower.
     header = BatchHeader(
         draft.length,
         cursor.sequence,

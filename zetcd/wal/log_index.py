@@ -1,6 +1,6 @@
 """What the log means after replay, and where on disk an entry is.
 
-Must never hold entries: memory grows with the number of terms and with one position per 64 KiB of
+The index must never hold entries. Its memory grows only with the number of terms, and by one position per 64 KiB of
 log.
 
 Invariants
@@ -81,11 +81,11 @@ class LogIndex:
     def replay(
         self, records: Iterable[Record], location: Location, *, ends_at: Index | None = None
     ) -> int:
-        """Take over the records of the batch at ``location``; return how many entries they hold.
+        """Replay the records of the batch at ``location``; return how many entries they hold.
 
         Args:
-            records: of the batch.
-            location: of the batch.
+            records: the batch's records.
+            location: where the batch starts.
             ends_at: where the log ended when the batch was written, None if it is being written.
 
         Raises:
@@ -108,8 +108,8 @@ class LogIndex:
         if ends_at is not None and ends_at != self.last_index:
             if mark is None or mark.index != ends_at or mark.index >= self.first_index:
                 raise WalCorruption(f"the log should end at {ends_at}, not at {self.last_index}")
-            # The log contradicted the mark in an entry whose segment is deleted; what is left of it
-            # above the mark went with that entry.
+            # The log contradicted the mark at an entry whose segment has since been deleted. The remaining entries
+            # above the mark were discarded with that entry.
             self._replace(mark)
         return count
 
@@ -172,7 +172,7 @@ class LogIndex:
         self.hard_state = state
 
     def _mark(self, snapshot: SnapshotMetadata) -> None:
-        """Take over a checkpoint mark; one that the log does not contain replaces it (Raft §7)."""
+        """Replay a checkpoint mark. If the log lacks the marked entry, the checkpoint replaces the log (Raft §7)."""
         if snapshot.index < self.snapshot.index:
             raise WalCorruption(
                 f"checkpoint mark goes back from index {self.snapshot.index} to {snapshot.index}"
@@ -187,8 +187,8 @@ class LogIndex:
     def _is_founding_mark(self, snapshot: SnapshotMetadata) -> bool:
         """Say whether the log held nothing but the founders when it was marked, before any leader.
 
-        Version 0.1.0 restores a snapshot file so. The entries do not lead to what the checkpoint holds, and a
-        member that got them instead of it would miss that.
+        Version 0.1.0 restores a snapshot file in this way. The entries do not produce the checkpoint's content, so
+        a member that received them instead of the checkpoint would lack that content.
         """
         return snapshot.index == self.last_index and self.hard_state.term == FOUNDING_TERM
 

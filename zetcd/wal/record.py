@@ -77,7 +77,7 @@ class EntriesRecord(NamedTuple):
 
 
 class HardStateRecord(NamedTuple):
-    """The newest of these in the log is raft's hard state."""
+    """Raft's hard state. The newest such record in the log applies."""
 
     hard_state: HardState
 
@@ -98,7 +98,7 @@ class TrailerRecord(NamedTuple):
 
 
 class LogIdRecord(NamedTuple):
-    """The newest of these says which log this is, and whether it may count."""
+    """The log's identity, and whether it counts towards quorums. The newest such record applies."""
 
     life: Life
 

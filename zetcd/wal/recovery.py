@@ -33,7 +33,7 @@ class Tail(IntEnum):
     CLEAN = 1
     #: A batch that was being written when the machine or the process stopped.
     TORN = 2
-    #: Damage of something that may have been acknowledged.
+    #: Damage to data that may have been acknowledged.
     CORRUPT = 3
 
 
@@ -41,14 +41,14 @@ class TailVerdict(NamedTuple):
     """What to do with the end of a segment."""
 
     tail: Tail
-    #: Why, for people; empty if clean.
+    #: A human-readable reason; empty if the tail is clean.
     reason: str = ""
-    #: Torn: bytes from the cursor on that must be zeroed.
+    #: Bytes of a torn write that must be zeroed, counted from the cursor.
     dirty_bytes: int = 0
 
 
 def classify_tail(rest: bytes, cursor: Cursor, segment: SegmentHeader, seed: int) -> TailVerdict:
-    """Decide about the bytes after the last valid batch.
+    """Classify the bytes after the last valid batch.
 
     Args:
         rest: the segment from ``cursor.offset`` to its end; a short file ends in zeros.
@@ -90,12 +90,12 @@ def _header_at_start(rest: bytes, seed: int) -> BatchHeader | None:
 
 
 def _classify_headless(rest: bytes, dirty_bytes: int) -> TailVerdict:
-    """Decide about a batch whose header is not valid: its length is unknown."""
+    """Classify a batch whose header is invalid, and whose length is therefore unknown."""
     head = rest[:BATCH_ALIGNMENT_BYTES]
     if not any(head):
         return TailVerdict(Tail.TORN, "the first sector of the last batch is missing", dirty_bytes)
-    # Every batch ends in its end mark. With zeros alone behind the header, that mark is missing,
-    # however long the batch was to be: its write never completed, or a bit flipped in free space.
+    # Every batch ends with an end mark. If only zeros follow the header, that mark is missing whatever the batch's
+    # length: the write never completed, or a bit flipped in free space.
     if dirty_bytes <= BATCH_ALIGNMENT_BYTES:
         return TailVerdict(Tail.TORN, "nothing follows the header of the last batch", dirty_bytes)
     return TailVerdict(Tail.CORRUPT, "the batch header fails its checksum and records follow it")
@@ -122,6 +122,6 @@ def _is_later(header: BatchHeader, cursor: Cursor, position: int) -> bool:
 
 
 def _is_sector_missing(batch: bytes, header: BatchHeader) -> bool:
-    """Say whether the end of ``batch`` is zero, or more of its sectors are than were written so."""
+    """Return whether ``batch`` ends in a zero, or has more all-zero sectors than its header records."""
     written = header.flags >> ZERO_SECTORS_SHIFT
     return batch[-1] == 0 or zero_sectors(batch, header.offset) > written

@@ -23,7 +23,7 @@ SEGMENT_HEADER_BYTES: Final = SECTOR_BYTES
 FORMAT_VERSION: Final = 2
 #: The same content as 1 or 2, in a cluster whose version is 0.4.0: earlier releases refuse the log.
 CLUSTER_FORMAT_VERSION: Final = 3
-#: Others are refused.
+#: The format versions that can be read. A log with any other version is refused.
 FORMAT_VERSIONS: Final = (1, 2, 3)
 MAGIC: Final = b"zetcdWAL"
 
@@ -47,7 +47,7 @@ class SegmentHeader(NamedTuple):
     previous_term: Term
     #: Sequence number of the segment's first batch.
     first_sequence: int
-    #: Random; makes bytes that a client stores unable to pass for a batch of this segment.
+    #: A random salt, so that bytes stored by a client cannot be mistaken for a batch of this segment.
     salt: int
     #: Checksum chain of the log at the end of the previous segment; 0 for the first.
     chain: int
@@ -128,7 +128,7 @@ def decode_segment_header(sector: bytes, name: str) -> SegmentHeader:
 
 
 def is_of_later_release(sector: bytes) -> bool:
-    """Return whether a segment header has a format version that is not known, and no known one with damage."""
+    """Return whether a segment header has an unknown format version, rather than a damaged known one."""
     sector = sector.ljust(SEGMENT_HEADER_BYTES, b"\0")
     magic, version, *fields = _FIELDS.unpack_from(sector)
     if magic != MAGIC or version <= FORMAT_VERSIONS[-1]:

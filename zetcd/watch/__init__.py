@@ -26,8 +26,8 @@ How it works
                    |
                    +--> canceled, if its position was compacted: never a silent skip
 
-    So a client that stops reading costs itself: positions, and a bounded number of victims'
-    batches. Its watchers are not even read for until it grants credit again.
+    A client that stops reading therefore costs only its positions and a bounded number of victims'
+    batches. The store is not read for its watchers until it grants credit again.
 
     One event for many. Watchers of the same range share a `Span`, which finds them in one lookup
     (`watcher_group`), and those that also want the same form of events share its bytes

@@ -1,4 +1,4 @@
-"""Gives unsynced watchers the store's past, in rounds of bounded size, in turn.
+"""Catches up unsynced watchers from the store, fairly and in rounds of bounded size.
 
 Fairness: streams take turns, and so do the watchers of a stream. A round reads one window of
 revisions, beginning where the watcher whose turn it is stands; every watcher that stands within the window
@@ -23,7 +23,7 @@ from zetcd.watch.watcher_group import WatcherGroup
 if TYPE_CHECKING:
     from zetcd.watch.hub import Hub
 
-#: Watchers looked at in a round for each one that may be taken.
+#: Number of watchers that a round examines for each one that it may select.
 SCAN_FACTOR = 4
 
 
@@ -106,7 +106,7 @@ class _Window:
 
 
 def _serve(hub: Hub, chosen: list[Watcher], first: Revision) -> None:
-    """Read one window and give each of the chosen what it wants of it."""
+    """Read one window of revisions, and send each chosen watcher its matching events."""
     revisions, reached = _read(hub, first)
     if reached < first:
         for watcher in chosen:

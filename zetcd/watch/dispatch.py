@@ -25,16 +25,16 @@ def revision_bytes(revision_events: RevisionEvents) -> int:
 
 
 def enqueue(hub: Hub, batch: EventBatch) -> None:
-    """Take a batch of apply; what was already seen is dropped, a gap is filled from the store."""
+    """Queue a batch from apply. Known revisions are dropped, and a gap is filled from the store."""
     hub.raft_term = max(hub.raft_term, batch.raft_term)
     fresh = [item for item in batch.revisions if item.revision > hub.queue_revision]
     expected = range(hub.queue_revision + 1, batch.current_revision + 1)
-    # The lengths first: a forced cluster skips a billion revisions.
+    # Compare the lengths first, because a forced cluster skips a billion revisions.
     is_complete = len(fresh) == len(expected) and [it.revision for it in fresh] == list(expected)
     size = sum(map(revision_bytes, fresh))
     # A large revision is read from the store, in slices.
     is_complete = is_complete and all(len(it.events) <= hub.options.events_max for it in fresh)
-    # A synced watcher costs the queue; past its limit each costs a position only.
+    # Synced watchers need the queue. Past its limit they become unsynced, and keep only their positions.
     if not is_complete or hub.queue_bytes + size > hub.options.queue_bytes_max:
         resynchronise(hub, max(batch.current_revision, hub.queue_revision))
         return
@@ -57,7 +57,7 @@ def resynchronise(hub: Hub, revision: Revision) -> None:
 
 
 def check_stale(hub: Hub, now: float) -> None:
-    """Read on from the store if no batch announced its revisions for a whole interval."""
+    """Resynchronise from the store if it has had unannounced revisions for a whole interval."""
     if now < hub.stale_due:
         return
     hub.stale_due = now + hub.options.stale_interval
@@ -69,7 +69,7 @@ def check_stale(hub: Hub, now: float) -> None:
 
 
 def retire_victims(hub: Hub, now: float) -> None:
-    """Let victims that waited too long keep their position only."""
+    """Drop the pending batches of victims that have waited too long, so that they keep only their positions."""
     while hub.victims and hub.victims[0][0] + hub.options.victim_age_max <= now:
         since, watcher = hub.victims.popleft()
         if watcher.is_in_stream and watcher.pending and watcher.pending_since == since:
@@ -112,8 +112,8 @@ def matches(
     """Find, for each span of ``group`` that an event concerns, its events in order.
 
     Returns:
-        Those, and the number of revisions that they are from: no further one is taken after `MATCHES_MAX`.
-        It is 0 if ``give_up_at`` pairs were reached within a revision.
+        The events by span, and the number of revisions covered: no further one is taken after `MATCHES_MAX`.
+        The number is 0 if ``give_up_at`` pairs were reached within a revision.
     """
     hits: dict[Span, list[PreparedEvent]] = {}
     if not len(group):

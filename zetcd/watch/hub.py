@@ -4,7 +4,7 @@ The parts of a turn are free functions over the `Hub`, one module each: `request
 say), `dispatch` (batches to synced watchers), `catch_up` (the store's past to unsynced ones),
 `large_revision`, `progress`.
 
-Must never wait, read a clock or hold a snapshot of the store beyond a turn.
+The hub must never wait, read a clock, or hold a snapshot of the store beyond a turn.
 """
 
 from __future__ import annotations
@@ -50,7 +50,7 @@ class WatchOptions:
     events_max: int = 4_096
     #: Unsynced watchers caught up in one turn (etcd: 512).
     sync_watchers_max: int = 512
-    #: Revisions read for them, or handed to the synced ones, in one turn (etcd: 1000).
+    #: Revisions that one turn reads for unsynced watchers, or hands to synced ones (etcd: 1000).
     sync_revisions_max: int = 1000
     #: Bytes of events after which a turn reads no further revision, and a response is cut between
     #: two
@@ -71,11 +71,10 @@ class WatchOptions:
     delivery_bytes_max: int = 1 * _MIB
     #: Messages and bytes of credit with which a stream begins; the protocol says how much.
     credit_initial: tuple[int, int] = WATCH_CREDIT_INITIAL
-    #: Credit that may be open on a stream, so that a client cannot count without end.
+    #: Limits on a stream's unused credit, so that a client cannot accumulate it without bound.
     credit_messages_max: int = 65_536
     credit_bytes_max: int = 64 * _MIB
-    #: Answers to requests that may wait for credit; a client that asks on without reading loses the
-    #: stream.
+    #: Limit on responses that wait for credit. A client that keeps sending requests without reading loses the stream.
     answers_waiting_max: int = 16_384
     #: Time without a batch after which revisions in the store that nobody announced are read from
     #: there.
@@ -90,7 +89,7 @@ class RandomSource(Protocol):
         ...
 
 
-#: What a hub can be stepped with.
+#: The messages that `Hub.step` accepts.
 HubMessage = EventBatch | LeaderInfo | WatchForward | WatchRegister | WatchSessionClosed
 
 
@@ -166,7 +165,7 @@ class Hub:
                 request.close_session(self, known, session_id)
 
     def resynchronise(self) -> None:
-        """Read on from the store: batches may be missing (start, or apply's new incarnation)."""
+        """Continue from the store, because batches may be missing after a start or a restart of apply."""
         dispatch.resynchronise(self, self.store_revision)
 
     def set_room(self, gateway: int, room_bytes: int) -> None:
@@ -242,14 +241,14 @@ class Hub:
         return ResponseHeader(revision, self.raft_term)
 
     def gateway(self, number: int) -> Gateway:
-        """Return the gateway with this number, known or new."""
+        """Return the gateway with this number, and create it if necessary."""
         gateway = self.gateways.get(number)
         if gateway is None:
             gateway = self.gateways[number] = Gateway(number)
         return gateway
 
     def settle(self, watcher: Watcher) -> None:
-        """Put a watcher that is in no group where its position belongs."""
+        """Add an ungrouped watcher to the synced or the unsynced group, according to its position."""
         if watcher.next_revision > self.revision:
             watcher.state = WatcherState.SYNCED
             self.synced.add(watcher)
@@ -257,14 +256,14 @@ class Hub:
             self.make_unsynced(watcher)
 
     def make_unsynced(self, watcher: Watcher) -> None:
-        """Let a watcher that is in no group wait for the store to be read."""
+        """Add an ungrouped watcher to the unsynced group, where it waits for the store to be read."""
         watcher.state = WatcherState.UNSYNCED
         watcher.stream.unsynced[watcher] = None
         if watcher.stream.can_send_events():
             self.runnable[watcher.stream] = None
 
     def withhold(self, watcher: Watcher, chunks: tuple[Chunk, ...], now: float) -> None:
-        """Let a watcher that is in no group wait with ``chunks``, or without if they are too many.
+        """Make an ungrouped watcher a victim that holds ``chunks``, or unsynced if they exceed the limit.
 
         ``pending_revision`` and ``next_revision`` must say where to continue without and with them.
         """

@@ -30,7 +30,7 @@ _COLLECTING_MAX: Final = 2
 #: Revisions whose outlines are kept, and memory for parts that other watchers may want next.
 _OUTLINES_MAX: Final = 4
 _SHARED_BYTES_MAX: Final = 32 * 1024 * 1024
-#: Memory of an event beside its key and value.
+#: Memory overhead of an event, in addition to its key and value.
 _OBJECT_BYTES: Final = 400
 
 
@@ -38,7 +38,7 @@ class Outline:
     """What is known of the parts of one revision."""
 
     def __init__(self, revision: Revision) -> None:
-        """Know nothing yet."""
+        """Start without any known parts."""
         self.revision = revision
         #: First sub-revision, least and greatest key of each part that was read.
         self.parts: list[tuple[int, bytes, bytes]] = []
@@ -58,7 +58,7 @@ class Outline:
 
 
 class Transfer:
-    """The way of one watcher through one revision."""
+    """The progress of sending one revision to one watcher."""
 
     def __init__(self, watcher: Watcher, outline: Outline) -> None:
         """Start before the first event."""
@@ -68,7 +68,7 @@ class Transfer:
         #: The next event: its part, and its position there.
         self.part = 0
         self.offset = 0
-        #: Encoded, and not sent yet.
+        #: Events that are encoded but not yet sent.
         self.events: list[bytes] = []
         self.size = 0
 
@@ -84,7 +84,7 @@ class LargeRevisions:
 
     def __init__(self) -> None:
         """Start idle."""
-        #: Next first.
+        #: The transfers, in the order of their turns.
         self.transfers: dict[Transfer, None] = {}
         self._outlines: dict[Revision, Outline] = {}
         self._collecting: dict[Transfer, None] = {}
@@ -142,7 +142,7 @@ class LargeRevisions:
         return stream.has_credit()
 
     def _step(self, hub: Hub, transfer: Transfer) -> int:
-        """Go through one part at most; return the work."""
+        """Process at most one part; return the amount of work done."""
         watcher, outline = transfer.watcher, transfer.outline
         if outline.revision < hub.history.compact_revision:
             cancel_compacted(hub, watcher, hub.history.compact_revision)

@@ -1,4 +1,4 @@
-"""What the hub needs to read of the store's past; the actor has it over LMDB.
+"""The interface through which the hub reads past revisions. The actor implements it with LMDB.
 
 All reads of one turn see one snapshot, which is at least as new as every message the turn received:
 apply commits before it tells anyone. The actor gives the snapshot back at the end of the turn.
@@ -15,7 +15,7 @@ from zetcd.scalars import Revision
 
 
 class PastRevisions(Protocol):
-    """The store's revisions, as far as compaction left them."""
+    """The revisions of the store that have not been compacted."""
 
     @property
     def current_revision(self) -> Revision:

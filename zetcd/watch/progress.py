@@ -20,7 +20,7 @@ if TYPE_CHECKING:
 TIMERS_PER_TURN_MAX: Final = 1000
 #: Part of the interval that is random, so that watchers created together do not stay together.
 JITTER: Final = 0.1
-#: Seconds; shorter intervals are lengthened to it (etcd).
+#: Minimum interval in seconds. As in etcd, shorter intervals are raised to it.
 INTERVAL_MIN: Final = 0.1
 #: Watch id of a notification that concerns a whole stream.
 WHOLE_STREAM: Final = -1
@@ -50,9 +50,9 @@ def notify(hub: Hub, now: float) -> None:
     requests, hub.progress_requests = hub.progress_requests, {}
     for stream in requests:
         if hub.revision < stream.revision:
-            # The batches are behind what the stream was told; the next ones bring them there.
+            # The stream has already seen a later revision than the hub's. Wait for the next batches.
             hub.progress_requests[stream] = None
-        # What else cannot be said now is not said later: the client asks again.
+        # Any other request that cannot be answered now is dropped, and the client asks again.
         elif stream.can_send_events() and stream.is_complete_at(hub.revision):
             response = WatchResponse(hub.header(hub.revision), 0, WHOLE_STREAM)
             stream.answer(response, hub.options.delivery_bytes_max)

@@ -1,4 +1,4 @@
-"""What clients say on watch streams: create, cancel, credit, progress, close.
+"""Handles client requests on watch streams: create, cancel, credit, progress and close.
 
 Texts and edge cases are etcd's; every refusal is an answer on the stream, never an error of the
 session.
@@ -35,7 +35,7 @@ REMOVALS_PER_TURN_MAX: Final = 1_024
 
 
 def handle_forward(hub: Hub, gateway: Gateway, message: WatchForward, now: float) -> None:
-    """Do what a client asks; only a create opens a stream, all else on an unknown one is void."""
+    """Handle a client's request. Only a create opens a stream; other requests on an unknown stream are ignored."""
     request = message.request
     session = gateway.sessions.get(message.session_id)
     stream = None if session is None else session.streams.get(request.stream_id)
@@ -67,7 +67,7 @@ def handle_register(hub: Hub, gateway: Gateway, message: WatchRegister, now: flo
     stream.next_sequence = message.next_sequence
     stream.credit_messages, stream.credit_bytes = message.credit_messages, message.credit_bytes
     for resume in message.watchers:
-        # An id is not given twice, as far as is known: a late cancel must not meet a new watcher.
+        # Avoid reusing any known id, so that a late cancel does not hit a new watcher.
         if resume.watch_id <= _WATCH_ID_COUNTED_MAX:
             stream.next_watch_id = max(stream.next_watch_id, resume.watch_id + 1)
         _add(hub, Watcher(stream, resume.watch_id, resume.create, resume.next_revision), now)
@@ -102,7 +102,7 @@ def remove_closed(hub: Hub) -> None:
         if not hub.closed:
             return
         watchers = hub.closed[-1].watchers
-        # The last one: a dictionary finds its first entry slowly after many deletions.
+        # Take the last watcher, because a dictionary finds its first entry slowly after many deletions.
         watch_id, watcher = watchers.popitem()
         watchers[watch_id] = watcher
         hub.remove(watcher)
@@ -111,7 +111,7 @@ def remove_closed(hub: Hub) -> None:
 
 
 def cancel_compacted(hub: Hub, watcher: Watcher, compact_revision: Revision) -> None:
-    """End a watcher whose history is gone: told so explicitly, never silently moved forward."""
+    """Cancel a watcher whose history was compacted, and tell the client. It is never silently moved forward."""
     hub.remove(watcher)
     response = WatchResponse(
         hub.header(0), 0, watcher.watch_id, canceled=True, compact_revision=compact_revision
@@ -144,8 +144,8 @@ def _create(hub: Hub, stream: Stream, request: WatchCreateRequest, now: float) -
     _answer(hub, stream, WatchResponse(header, 0, watch_id, created=True))
     if stream.is_closed:
         return
-    # The store, not the batches seen so far, says what "from now on" means: a client that was
-    # answered its put must not see it on a watch that it creates afterwards.
+    # "From now on" is measured by the store, not by the batches seen so far. A client whose put was acknowledged
+    # must not see that put on a watch that it creates afterwards.
     first = request.start_revision or current_revision + 1
     _add(hub, Watcher(stream, watch_id, request, first), now)
 
@@ -158,7 +158,7 @@ def _refusal(stream: Stream, request: WatchCreateRequest) -> str:
         return WatcherRangeEmpty.text
     if request.watch_id in stream.watchers and request.watch_id != 0:
         return WatcherDuplicateID.text
-    # -1 is how responses name no watcher, so it is taken from the start.
+    # Responses use -1 for "no watcher", so that id is reserved.
     return WatcherDuplicateID.text if request.watch_id == NO_WATCHER else ""
 
 
@@ -196,7 +196,7 @@ def _answer(hub: Hub, stream: Stream, response: WatchResponse) -> None:
 
 
 def _give_up(hub: Hub, stream: Stream) -> None:
-    """End a stream whose client asks on without reading; the last thing it will read says so."""
+    """Close a stream whose client keeps sending requests without reading. The last response gives the reason."""
     for watcher in list(stream.watchers.values()):
         hub.remove(watcher)
     _silence(hub, stream)

@@ -1,4 +1,4 @@
-"""Turns events into bytes of responses, once for all who want the same.
+"""Encodes events into responses, once for all watchers that want the same form.
 
 A `WatchResponse` is a MessagePack array whose last element is the array of events. Of everything in
 it only ``sequence`` and ``watch_id`` differ between watchers that are alike: a body has four parts,
@@ -39,9 +39,9 @@ _ARRAY: Final = bytes((0x90 | (1 + len(_FIELDS)),)) + encode(_TAG)
 _FLAGS: Final = encode(False) + encode(False) + encode(0) + encode("")
 _LAST: Final = _FLAGS + encode(False)
 _FRAGMENT: Final = _FLAGS + encode(True)
-#: Bytes of a body beside its events, at most: head, two integers, tail, array header.
+#: Maximum size of a body without its events: head, two integers, tail and array header.
 _OVERHEAD_BYTES: Final = 64
-#: Bytes of an encoded event beside key and value, roughly.
+#: Approximate size of an encoded event without its key and value.
 EVENT_OVERHEAD_BYTES: Final = 48
 
 
@@ -77,7 +77,7 @@ class PreparedEvent:
         return len(self._plain or b"") + len(self._with_prev or b"")
 
     def is_wanted(self, variant: Variant) -> bool:
-        """Say whether the variant's filters let it pass."""
+        """Return whether the event passes the variant's filters."""
         if self.event.type is EventType.PUT:
             return variant.is_put_wanted
         return variant.is_delete_wanted
@@ -117,9 +117,9 @@ class Chunk:
         """Hold the shared parts; ``revision`` is that of the header."""
         self.head = head
         self.tails = tails
-        #: The watcher is complete up to here.
+        #: The revision up to which the watcher has all events once it has this chunk.
         self.revision = revision
-        #: Bytes of the bodies, about.
+        #: Approximate size of the bodies.
         self.size = sum(len(tail) for tail in tails) + len(tails) * _OVERHEAD_BYTES
 
 
@@ -159,7 +159,7 @@ class Composer:
         self.stopped_at: Revision = 0
 
     def chunks(self, events: Sequence[PreparedEvent], variant: Variant) -> tuple[Chunk, ...]:
-        """Return what a ``variant`` is sent of ``events``; nothing if its filters drop all."""
+        """Return the chunks of ``events`` for ``variant``; none if its filters drop every event."""
         chunks: list[Chunk] = []
         encoded: list[bytes] = []
         size, revision, complete = 0, 0, self._complete_revision
@@ -195,7 +195,7 @@ class Composer:
         return Chunk(head, tuple(tails), revision)
 
     def _fragments(self, encoded: list[bytes]) -> list[list[bytes]]:
-        """Divide events into runs whose bodies keep the limit, if no event alone exceeds it."""
+        """Split events into fragments whose bodies respect the limit, unless a single event exceeds it."""
         room = self._fragment_bytes - _OVERHEAD_BYTES
         parts: list[list[bytes]] = [[]]
         size = 0

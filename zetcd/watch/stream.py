@@ -1,7 +1,7 @@
 """One watch stream: its order, its credit, its watchers, and what leaves on it.
 
-Must never decide which events a watcher gets. Everything a client sees of a stream passes
-`Stream.send` or `Stream.answer`, which number it; nothing is ever taken back.
+A stream must never decide which events a watcher gets. Every response passes through `Stream.send` or
+`Stream.answer`, which number it, and none is ever withdrawn.
 """
 
 from __future__ import annotations
@@ -37,7 +37,7 @@ class Gateway:
     def __init__(self, number: int) -> None:
         """Start without sessions and with unknown room: the actor sets it every turn."""
         self.number = number
-        #: Bytes that may still be made for it in this turn; not positive = nothing more now.
+        #: Bytes that may still be produced for the gateway in this turn; it can be 0 or negative.
         self.room_bytes = 1
         #: The gateway grants credit for each fragment. Native clients grant it only for whole revisions, so their
         #: fragments overdraw it.
@@ -50,7 +50,7 @@ class Gateway:
 
 
 class Session:
-    """One client and what leaves for it in this turn."""
+    """One client, and its outgoing responses in this turn."""
 
     __slots__ = ("_open_bytes", "_outbox", "gateway", "session_id", "streams")
 
@@ -120,9 +120,9 @@ class Stream:
         #: The highest revision that its client was told of, here or by its gateway; no answer names a lower one.
         self.revision: Revision = 0
         self.credit_messages, self.credit_bytes = credit
-        #: The client asked on without reading; it is told so, and nothing it says counts any more.
+        #: The client kept sending requests without reading. It is told so, and its further requests are ignored.
         self.is_closed = False
-        #: Next id tried for a watcher that may have any.
+        #: The next id to try for a watcher that did not choose one.
         self.next_watch_id: WatchID = 0
         self.watchers: dict[WatchID, Watcher] = {}
         self.unsynced: dict[Watcher, None] = {}
@@ -131,12 +131,12 @@ class Stream:
         self.answers: deque[WatchResponse] = deque()
         #: A large revision on its way to one watcher; the other watchers wait.
         self.transfer: Transfer | None = None
-        #: Some but not all of its fragments have left; answers wait, too.
+        #: Only some fragments of that revision have been sent, so responses to requests must wait too.
         self.is_mid_revision = False
 
     @property
     def has_client_credit(self) -> bool:
-        """The client takes more, whatever the gateway does."""
+        """Whether the client has credit left, regardless of the gateway's room."""
         return self.credit_messages > 0 and self.credit_bytes > 0
 
     def has_credit(self) -> bool:
@@ -155,7 +155,7 @@ class Stream:
         return not self.answers and self.transfer is None and self.has_credit()
 
     def grant(self, messages: int, size: int, messages_max: int, bytes_max: int) -> None:
-        """Add credit, up to what may be open; a negative grant counts as none."""
+        """Add credit, up to the given limits. A negative grant counts as 0."""
         self.credit_messages = min(self.credit_messages + max(0, messages), messages_max)
         self.credit_bytes = min(self.credit_bytes + max(0, size), bytes_max)
 
@@ -184,7 +184,7 @@ class Stream:
         self._put(bodies, delivery_bytes_max)
 
     def free_watch_id(self) -> WatchID:
-        """Return an id for a watcher that may have any: from 0 on, past those in use (etcd)."""
+        """Return an unused watch id. As in etcd, ids count up from 0 and skip those in use."""
         while self.next_watch_id in self.watchers:
             self.next_watch_id += 1
         self.next_watch_id += 1
@@ -207,8 +207,7 @@ class Stream:
 def is_complete_at(watcher: Watcher, revision: Revision) -> bool:
     """Say whether a synced watcher's progress is ``revision``.
 
-    Not if it starts in the future: a client that resumed from the progress would get events it
-    never asked for (etcd issue 20221). Nor if the store is ahead of the batches and it has read
-    there.
+    It is not if the watcher starts in the future: a client that resumed from the notification would get events that
+    it never asked for (etcd issue 20221). Nor is it if the watcher has read ahead of the batches in the store.
     """
     return watcher.start_revision <= revision and watcher.next_revision <= revision + 1

@@ -1,6 +1,6 @@
 """The state of one watcher, and what a watch request means as a range of keys.
 
-Must never know who receives its events or how they are encoded.
+A watcher must not know who receives its events, or how they are encoded.
 """
 
 from __future__ import annotations
@@ -16,7 +16,7 @@ if TYPE_CHECKING:
     from zetcd.watch.response import Chunk
     from zetcd.watch.stream import Stream
 
-#: Upper end of a range that has none.
+#: The range end that means "no upper bound".
 FROM_KEY = b"\0"
 
 
@@ -28,7 +28,7 @@ class KeyRange(NamedTuple):
 
     @property
     def is_empty(self) -> bool:
-        """Whether no key can be in it."""
+        """Whether the range cannot contain any key."""
         return self.end not in {b"", FROM_KEY} and self.key >= self.end
 
     def contains(self, key: bytes) -> bool:
@@ -49,7 +49,7 @@ def watched_range(key: bytes, range_end: bytes) -> KeyRange:
 
 
 class Variant(NamedTuple):
-    """What makes responses to the same events differ; watchers alike in it share the bytes."""
+    """The options that affect how events are encoded. Watchers with the same variant share the bytes."""
 
     is_put_wanted: bool
     is_delete_wanted: bool
@@ -75,11 +75,11 @@ def variant_of(request: WatchCreateRequest) -> Variant:
 class WatcherState(IntEnum):
     """Which of the hub's groups a watcher is in."""
 
-    #: Has been given everything up to the hub's revision; new batches come to it from memory.
+    #: The watcher has everything up to the hub's revision, and gets new batches from memory.
     SYNCED = 0
-    #: Keeps only a position; the store will be read for it.
+    #: The watcher keeps only a position, and will catch up from the store.
     UNSYNCED = 1
-    #: Keeps a position and one batch that could not be sent.
+    #: The watcher keeps a position and one batch that could not be sent.
     VICTIM = 2
 
 
@@ -125,7 +125,7 @@ class Watcher:
         self.variant = variant_of(request)
         #: The requested start revision; 0 = the first revision after the watcher's creation.
         self.start_revision: Revision = request.start_revision
-        #: First revision that it still wants.
+        #: The first revision that the watcher still needs.
         self.next_revision: Revision = next_revision
         self.state = WatcherState.UNSYNCED
         self.progress_notify = request.progress_notify
@@ -136,10 +136,10 @@ class Watcher:
         self.pending_bytes = 0
         #: Where to resume if ``pending`` is given up.
         self.pending_revision: Revision = 0
-        #: When it became a victim, seconds.
+        #: When the watcher became a victim, in seconds.
         self.pending_since = 0.0
 
     @property
     def is_in_stream(self) -> bool:
-        """Whether it still exists: a removed watcher may be met in timers and lists."""
+        """Whether the watcher still exists. Timers and lists may still refer to a removed one."""
         return self.stream.watchers.get(self.watch_id) is self

@@ -1,4 +1,4 @@
-"""A set of watchers and finding those that want a key.
+"""A set of watchers, indexed to find those that watch a given key.
 
 Watchers of the same range share a `Span`, so that a batch is matched and encoded once per range and
 not once per watcher. Spans are found by
@@ -8,7 +8,7 @@ not once per watcher. Spans are found by
     from a key     a sorted list: all that start at or before the key
     other ranges   an `IntervalList`
 
-Ranges that do not match cost nothing, but for a comparison per 128 ranges in the last.
+Ranges that do not match cost nothing, except for one comparison per 128 ranges in the `IntervalList`.
 """
 
 from __future__ import annotations
@@ -32,12 +32,13 @@ class Span:
 
     def __init__(self, first: Watcher) -> None:
         """Start with one watcher."""
-        #: Most ranges never have a second one, and a dictionary would be a third of their memory.
+        #: A single watcher is stored directly. Most ranges have only one, and a dictionary would be a third of the
+        #: memory.
         self._watchers: Watcher | dict[Watcher, None] = first
 
     @property
     def watchers(self) -> Collection[Watcher]:
-        """In order of arrival."""
+        """The watchers, in order of arrival."""
         watchers = self._watchers
         return watchers if isinstance(watchers, dict) else (watchers,)
 
@@ -58,7 +59,7 @@ class Span:
 
 
 class WatcherGroup:
-    """A set of watchers, indexed by what they watch, which never changes while they are in."""
+    """A set of watchers, indexed by key range. A watcher's range never changes while it is in the set."""
 
     __slots__ = (
         "_count",
