@@ -32,6 +32,7 @@ Files
     times         times as they are printed        retention     what may be pruned
     joining       which segments become one        named_points  marks: points with a name
     sealed_base   an encrypted base backup         summary       what a member shows of its archive
+    memory        what members remember about the archive of their cluster
 
 Limits
     Archives are not signed, so anybody with write access to the object store can forge one.

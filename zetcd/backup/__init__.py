@@ -15,7 +15,7 @@ Files
     listing      ``list``: what can be restored             verify       ``verify``: reads and executes everything
     inspect      ``log`` and ``get``: changes and old keys  prove        ``prove``: compares with the running cluster
     revert       ``revert``: puts keys back                 prune        ``prune``: removes what is no longer needed
-    export       ``export``: a snapshot file for etcd
+    export       ``export``: a snapshot file for etcd       end          ``end``: ends archiving for good
     points       what a revision or time stands for         typed_times  times and durations as people type them
     catalog      the archives in an object store            continuity   which archive a log continues; its repair
     records      history, manifests and key periods         mark         ``mark``: names a point

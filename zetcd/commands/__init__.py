@@ -10,6 +10,7 @@ How it works
     check       what a stopped member keeps, by `zetcd.offline.check`
     backup      an archive of a member's log, and restoring from it, as a package of its own
     standby     following another cluster and taking its place, as a package of its own
+    manual      the installed pages of the manual
     wal_dump    the log on disk, record by record
     operator    ``zetcd operator``, which runs `zetcd.operator`
     utl         ``zetcdutl``, which is `zetcd.utl` and restoring from an archive

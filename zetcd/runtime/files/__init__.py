@@ -14,6 +14,7 @@ How it works
     `rotating_file` is a file of lines that is renamed when it is full, `secret_file` one that only its process reads.
     `gradual_removal` frees the blocks of large files in steps, and `write_behind` writes them at a steady rate.
     `background` accesses files in a thread, for loops that must not wait for a disk.
+    `remembered` keeps a small value in a file for such a loop.
     `disk_errors` has the messages for disk failures.
 
 Limits
