@@ -82,7 +82,8 @@ def print_tables(session: Session, tables: list[Table]) -> None:
 def _narrow(columns: tuple[str, ...], rows: list[dict[str, str]]) -> ConsoleTable:
     shown = ConsoleTable(box=None, pad_edge=False)
     for column in columns:
-        shown.add_column(column, justify="left" if column in _NAMES else "right", overflow="fold")
+        justify = "left" if column in _NAMES else "right"
+        shown.add_column(column, justify=justify, overflow="fold", no_wrap=column == "case")
     for row in rows:
         # The ratio has the spread of the rounds too.
         row["per s"] = row.get("per s", "").partition(" [")[0]
