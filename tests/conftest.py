@@ -52,6 +52,8 @@ def pytest_collection_modifyitems(config: pytest.Config, items: list[pytest.Item
     for item in items:
         if tiers.is_extended(item.nodeid, is_slow=item.get_closest_marker("slow") is not None):
             item.add_marker("extended")
+        if item.nodeid.startswith(tuple(tiers.OVERLAPPING)):
+            item.add_marker("overlapping")
     items.sort(key=lambda item: tiers.position_of(item.nodeid))
 
 
