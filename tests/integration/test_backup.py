@@ -7,6 +7,7 @@ import shutil
 import signal
 import subprocess
 import sys
+import time
 from collections.abc import Iterator
 from contextlib import contextmanager
 from pathlib import Path
@@ -21,6 +22,7 @@ from zetcd.archive.object_names import parse_segment_name
 from zetcd.client import Client
 from zetcd.commands.status import node_table
 from zetcd.config import load_config
+from zetcd.runtime.files.archive_hold import read_hold
 from zetcd.runtime.files.remembered import read_remembered
 from zetcd.supervision.status_query import ask
 
@@ -127,6 +129,25 @@ def test_the_member_shows_a_proof(tmp_path: Path) -> None:
         backup("run", node.config_path, "--to", backups, "--once")
         backup("prove", backups, "--endpoints", f"http://127.0.0.1:{node.client_port}")
         check_that_the_member_shows_the_proof(node)
+        check_that_the_lag_outlives_a_restart(node)
+
+
+def check_that_the_lag_outlives_a_restart(node: Node) -> None:
+    """Backdate what the member has noted by an hour."""
+    with Client(node.endpoint, timeout=PATIENCE_SECONDS) as client:
+        client.put(b"waits", b"1")
+    node.stop()
+    wal = node.data_dir / "wal"
+    index = read_hold(str(wal / "archived")).archived
+    noted = {"own_index": index, "waits_since": int(time.time()) - 3600}
+    (wal / MEMORY_NAME).write_text(json.dumps(noted))
+    node.start_serving()
+
+    def is_resumed() -> bool:
+        status = node.status()
+        return status is not None and int(status.fact("wal", "archive_lag_seconds") or 0) >= 3600
+
+    wait_until(is_resumed, "the lag includes the time before the restart")
 
 
 def check_that_the_member_shows_the_proof(node: Node) -> None:

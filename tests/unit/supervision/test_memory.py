@@ -17,7 +17,7 @@ ARCHIVING = NodeCondition(archive=ArchiveCondition(), archive_record=ArchiveReco
 
 def settled(watch):
     """Wait until the file has been read or written."""
-    watch.memory._thread.join()
+    watch.memory._access.result()
     return watch
 
 

@@ -2,15 +2,14 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable
 from contextlib import closing
 from pathlib import Path
-from threading import Thread
 from typing import Final, Generic, TypeVar
 
 import msgspec
 import structlog
 
+from zetcd.runtime.files.background import in_background
 from zetcd.runtime.files.durable import OSFileSystem
 
 T = TypeVar("T")
@@ -40,15 +39,15 @@ class Remembered(Generic[T]):
         self.stored: T | None = None
         self._written_at = float("-inf")
         self._has_failed = False
-        self._thread = _started(self._read)
+        self._access = in_background(self._read)
 
     def keep(self, value: T, now: float, pause_seconds: float = 0.0) -> None:
         """Set the value. Call this at intervals: a change is written ``pause_seconds`` after the last write."""
         self.value = value
         is_due = now >= self._written_at + (_RETRY_SECONDS if self._has_failed else pause_seconds)
-        if is_due and not self._thread.is_alive() and value != self.stored:
+        if is_due and self._access.done() and value != self.stored:
             self._written_at = now
-            self._thread = _started(lambda: self._write(value))
+            self._access = in_background(lambda: self._write(value))
 
     def _read(self) -> None:
         self.stored = self.value = read_remembered(self._path, self._decoder)
@@ -68,10 +67,3 @@ class Remembered(Generic[T]):
             log.warning("cannot write a file", file=str(self._path), error=str(error))
         else:
             self.stored, self._has_failed = value, False
-
-
-def _started(work: Callable[[], None]) -> Thread:
-    # A disk that hangs must not keep the process from exiting.
-    thread = Thread(target=work, name="remembered", daemon=True)
-    thread.start()
-    return thread
