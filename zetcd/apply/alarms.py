@@ -34,7 +34,7 @@ _MEMBER_ID_MAX: Final = 2**64 - 1
 
 
 def check_alarm(request: AlarmRequest) -> None:
-    """Check a request that turns an alarm on or off; gateways and the applier do.
+    """Validate a request that activates or clears an alarm. Both the gateways and the applier call this.
 
     Raises:
         InvalidArgument: the member id is out of range.
@@ -53,16 +53,16 @@ class _Key(NamedTuple):
 
 
 class Alarms:
-    """The alarms that are on.
+    """The active alarms.
 
-    Invariant: ``active`` is what table ALARM holds, but for the open transaction.
+    Invariant: ``active`` is what table ALARM holds, apart from the open transaction.
     """
 
     __slots__ = ("active",)
 
     def __init__(self, alarms: Iterable[AlarmMember] = ()) -> None:
         """Start with what the table holds."""
-        #: Empty almost always: the one check that every request costs.
+        #: The active alarms. This is almost always empty, so most requests pay only for that one check.
         self.active: dict[_Key, AlarmMember] = {
             _Key(each.alarm, each.member_id): each for each in alarms
         }
@@ -74,7 +74,7 @@ class Alarms:
 
     @property
     def forbids_revoking(self) -> bool:
-        """Whether leases must not end."""
+        """Whether an alarm forbids revoking leases."""
         return self.is_corrupt
 
     def check(self, request: Proposal) -> None:
@@ -96,7 +96,7 @@ class Alarms:
     def activate(
         self, transaction: WriteTransaction, member_id: NodeID, alarm: AlarmType
     ) -> tuple[AlarmMember, ...]:
-        """Turn an alarm on; return it, also if it was on before. NONE is no alarm."""
+        """Activate an alarm and return it, even if it was already active. NONE activates nothing."""
         if alarm is AlarmType.NONE:
             return ()
         key, member = _Key(alarm, member_id), AlarmMember(member_id, alarm)
@@ -108,7 +108,7 @@ class Alarms:
     def deactivate(
         self, transaction: WriteTransaction, member_id: NodeID, alarm: AlarmType
     ) -> tuple[AlarmMember, ...]:
-        """Turn an alarm off; return it, or nothing if it was not on."""
+        """Clear an alarm and return it; return nothing if it was not active."""
         key = _Key(alarm, member_id)
         member = self.active.pop(key, None)
         if member is None:

@@ -6,8 +6,8 @@ restart knows which entries they already hold.
 
 However long that takes, the caller is called back between slices of the work (`zetcd.mvcc.slices`).
 
-Any exception means that the transaction was discarded while the lessor may be ahead of it: the
-applier must not be used again, the process ends and starts from its tables.
+After any exception the transaction is discarded, but the lessor may be ahead of it. The applier must not be used
+again: the process exits, and restarts from its tables.
 """
 
 from __future__ import annotations
@@ -74,7 +74,7 @@ _REQUESTS_AT: Final = ProposalBatch.__struct_fields__.index("requests")
 
 @dataclass(frozen=True, slots=True)
 class ApplierOptions:
-    """What an applier is told at its start."""
+    """The configuration of an applier."""
 
     #: Id of this member: answers are built for batches that came from it.
     node_id: NodeID
@@ -105,7 +105,7 @@ class Applier:
         #: The entry that is being executed, and the revision before it; 0 = none is.
         self.executing: Index = 0
         self.revision_before: Revision = 0
-        #: An entry that an earlier process has died of.
+        #: Index of an entry that crashed an earlier process.
         self.failed_before: Index = 0
         #: The open transaction, for those who read during a pause.
         self.transaction: WriteTransaction | None = None
@@ -113,18 +113,18 @@ class Applier:
         self._pause: Callable[[], float] | None = None
         #: Compactions at later revisions remove nothing; see `hold_history`.
         self._held_revision: Revision = _NOT_HELD
-        #: The compact revision that the last step of this process went by.
+        #: The compact revision that this process's last compaction step used.
         self._removing_revision: Revision = 0
         self._changes = RecentChanges()
         with backend.read() as transaction:
-            #: How far the store is; read-only for others.
+            #: The store's applied index and revisions; read-only for others.
             self.state: StoreState = load_state(transaction)
             #: Membership at the consistent index.
             self.conf_state: ConfState = tables.load_conf_state(transaction)
             self._members = tables.load_members(transaction)
             self._removed = tables.load_removed(transaction)
             self._abilities = tables.load_abilities(transaction)
-            #: Whose formats the cluster writes; read-only for others.
+            #: The cluster version, which decides the formats to write; read-only for others.
             self.version = StoredVersion(transaction, self.state.consistent_index)
             #: Whether the cluster is a standby, or held; read-only for others.
             self.role = StoredRole(transaction)
@@ -133,12 +133,12 @@ class Applier:
             #: What users may do; read-only for others, who refresh it in their own transaction.
             self.permissions = Permissions(AuthTables(transaction))
             self._limits = Limits(AuthTables(transaction))
-            #: Which writes must do nothing; read-only for others.
+            #: The fences, which say which writes must have no effect; read-only for others.
             self.fences = Fences(transaction, options.fenced_sessions_max)
             self._recent = RecentWrites(
                 self.state.current_revision, is_first=not self.state.consistent_index
             )
-            #: How many keys live where; read-only for others.
+            #: The number of live keys in each block of the index; read-only for others.
             self.key_counts = KeyCounts()
             self.key_counts.restore(transaction, self.state)
             #: Digest of the effects of all entries; other classes only read it.
@@ -152,7 +152,7 @@ class Applier:
 
     @property
     def removed(self) -> tuple[Member, ...]:
-        """Those who are members no more, sorted by id."""
+        """The removed members, sorted by id."""
         return tuple(self._removed[member_id] for member_id in sorted(self._removed))
 
     @property
@@ -178,7 +178,7 @@ class Applier:
         }
 
     def abilities_of(self, member_id: NodeID) -> tables.Abilities:
-        """Return what a member has said that it can do."""
+        """Return the capabilities that a member has published."""
         return self._abilities.get(member_id, _NO_ABILITIES)
 
     def published_version(self, member_id: NodeID) -> int:
@@ -190,7 +190,7 @@ class Applier:
 
     @property
     def lacks_token_key(self) -> bool:
-        """Authentication is on, and there is no key to sign tokens with: so it is after an import."""
+        """Whether authentication is on without a key to sign tokens, as is the case after an import."""
         if not self.permissions.is_enabled:
             return False
         with self._backend.read() as transaction:
@@ -213,7 +213,7 @@ class Applier:
         return self._held_revision != _NOT_HELD
 
     def hold_history(self, revision: Revision | None) -> None:
-        """Let compactions after the one at ``revision`` remove nothing; None = let them again.
+        """Keep compactions after the one at ``revision`` from removing history; None releases the hold.
 
         A hold never goes below what may have been removed already; its reader notices that.
         """
@@ -304,7 +304,7 @@ class Applier:
         output: ApplyOutput,
         slicer: Slicer,
     ) -> None:
-        """Execute one entry, and take its effects into the digest."""
+        """Execute one entry, and add its effects to the digest."""
         version, was_corrupt = self.version.current, self.alarms.is_corrupt
         compact_revision = self.state.compact_revision
         is_step = self._apply_entry(
@@ -502,7 +502,7 @@ class Applier:
             output.results.append(ResultsDue(batch.origin, results, execution.compact_revision))
 
     def _remember(self, write_ids: bytes, bodies: list[bytes], errors: list[int]) -> None:
-        """Note which writes of a batch were executed."""
+        """Record which writes of a batch were executed."""
         if errors:
             write_ids = without(
                 write_ids, [each for each in errors if bodies[each] != RESPONSE_GIVEN_UP]
@@ -512,7 +512,7 @@ class Applier:
     def _fence(
         self, fences: tuple[Fence, ...], entry: LogEntry, *, wants_responses: bool
     ) -> list[bytes]:
-        """Execute fences, which nothing refuses; return their responses."""
+        """Execute fences, which are never refused; return their responses."""
         assert self.transaction is not None
         header = ResponseHeader(self.state.current_revision, entry.term)
         self._recent.begin_entry()
@@ -537,7 +537,7 @@ class Applier:
     def _change_membership(
         self, transaction: WriteTransaction, change: ConfChange, output: ApplyOutput
     ) -> None:
-        """Store what a membership change makes of the members."""
+        """Apply a membership change to the member table."""
         output.conf_changes.append(change)
         if change.node_id:
             self.conf_state = next_conf_state(self.conf_state, change)
@@ -573,7 +573,7 @@ def check_requirement(entry: LogEntry, needs: Requirement | None) -> None:
 
 
 def check_undecodable(entry: LogEntry) -> None:
-    """Raise `UnknownEntry` if a batch that does not decode is that of a later version, and not damaged."""
+    """Raise `UnknownEntry` if an undecodable batch comes from a later version, rather than being damaged."""
     try:
         fields = _FIELDS.decode(entry.data)
         if len(fields) > _NEEDS_AT:

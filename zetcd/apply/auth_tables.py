@@ -1,4 +1,4 @@
-"""How users and roles lie in the table AUTH; gateways read them from there, too.
+"""The layout of users and roles in the table AUTH. Gateways read that table too.
 
 s          → encoded `AuthState`; missing = the default one
 u + name   → encoded `User`
@@ -63,7 +63,7 @@ def encode_limit(limit: Limit) -> bytes:
 
 
 def record_name(key: bytes) -> str:
-    """Return what the record with this key is, for people."""
+    """Return a human-readable name for the record with this key."""
     if key == _STATE_KEY:
         return "authentication"
     if key[:1] in _KINDS:
@@ -73,7 +73,7 @@ def record_name(key: bytes) -> str:
 
 
 def record_text(key: bytes, packed: bytes) -> str:
-    """Return a record for people: without password and keys.
+    """Return a record as human-readable text, without its password hash or keys.
 
     Raises:
         ValueError: the record is invalid.
@@ -137,7 +137,7 @@ class AuthTables:
                 yield _LIMIT_DECODER.decode(packed)
 
     def uses(self) -> dict[Holder, StoredUse]:
-        """Return what counts for each limit on keys or bytes."""
+        """Return the stored usage of each limit on keys or bytes."""
         uses: dict[Holder, StoredUse] = {}
         for key, packed in self._stored.scan(_USE, _USES_STOP):
             uses["", key[1:]] = _USE_DECODER.decode(packed)
@@ -147,7 +147,7 @@ class AuthTables:
 
 
 class WritableAuthTables(AuthTables):
-    """The same in a write transaction; implements `zetcd.auth.users.WritableRecords`."""
+    """Users and roles in a write transaction; implements `zetcd.auth.users.WritableRecords`."""
 
     def __init__(self, transaction: WriteTransaction, slicer: Slicer | None = None) -> None:
         """Read and write in ``transaction``; ``slicer`` counts the users that are read and written."""
@@ -191,13 +191,13 @@ class WritableAuthTables(AuthTables):
         self._table.delete(_limit_key(limit))
 
     def save_use(self, holder: Holder, use: StoredUse | None) -> None:
-        """Store what counts for a limit; None: keys and bytes have no limit any more."""
+        """Store the usage of a limit. None deletes it, because keys and bytes are no longer limited."""
         user, prefix = holder
         key = _USER_USE + user.encode() if user else _USE + prefix
         if use is None:
             self._table.delete(key)
         else:
-            # Without the last field, the record has the same bytes as at an earlier member.
+            # Without the last field, the record has the same bytes as on a member of an earlier release.
             fields = astuple(use)
             self._table.put(key, msgpack.encode(fields if use.skips_compacted else fields[:3]))
 

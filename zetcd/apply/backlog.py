@@ -1,7 +1,7 @@
-"""Knows which leases the committed entries may change that are not applied yet.
+"""Tracks which leases may be changed by entries that are committed but not yet applied.
 
-A keep-alive waits until everything is applied that was committed before it. Behind a long entry that would outlast
-its lease. So it is answered at once if none of those entries can change the answer.
+A keep-alive normally waits until everything committed before it is applied. Behind a long entry, that wait could
+outlast the lease. So the keep-alive is answered at once if no pending entry can change the answer.
 """
 
 from __future__ import annotations
@@ -28,7 +28,7 @@ _BATCH_DECODER: Final = decoder_of(ProposalBatch)
 _AUTH_CHANGES: Final = frozenset(get_args(AuthChange))
 #: Writes of keys and leases. One that `Backlog` does not know may change anything.
 _WRITES: Final = kinds_with(Repeated.IF_NOT_EXECUTED)
-#: Deleted ranges that are told apart; with more of them, any key may be deleted.
+#: Limit on the deleted ranges that are tracked. Beyond it, any key is assumed to be deleted.
 RANGES_MAX: Final = 256
 
 
@@ -51,7 +51,7 @@ class Backlog:
         """Start after the entry ``applied``."""
         self.last_index = applied
         self.granted: set[LeaseID] = set()
-        #: Revoked or expired.
+        #: Leases that are revoked or expired.
         self.ended: set[LeaseID] = set()
         #: The least remaining TTL that is written for a lease; 0 = its checkpoint is only cleared.
         self.checkpoints: dict[LeaseID, int] = {}
@@ -66,7 +66,7 @@ class Backlog:
         self._ranges: dict[tuple[bytes, bytes], None] = {}
 
     def add(self, entries: Iterable[LogEntry]) -> None:
-        """Take in the next entries, decrypted."""
+        """Add the next entries, which must be decrypted."""
         for entry in entries:
             self.last_index = max(self.last_index, entry.index)
             if entry.type is EntryType.NORMAL and entry.data:

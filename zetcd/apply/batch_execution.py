@@ -1,8 +1,8 @@
 """Executes requests one after the other in one write transaction.
 
-A request is validated against the state before its first change, so that an error leaves nothing
-behind and concerns nobody else in the batch. Only errors that every member comes to may be
-answered; any other exception leaves this module and ends the process.
+A request is validated against the state before its first change, so that an error leaves nothing behind and affects
+no other request in the batch. Only deterministic errors may be returned to clients. Any other exception propagates,
+and ends the process.
 """
 
 from __future__ import annotations
@@ -153,7 +153,7 @@ class _ResponseGivenUp(Exception):
 
 
 def caller_at(callers: tuple[Caller, ...], caller_of: bytes, position: int) -> Caller:
-    """Return who asks for the request at a position of a batch, as `ProposalBatch` says it."""
+    """Return the caller of the request at ``position`` in a `ProposalBatch`."""
     number = caller_of[position] if position < len(caller_of) else 0
     return callers[number] if number < len(callers) else _NOBODY
 
@@ -165,7 +165,7 @@ def error_body(error: ZetcdError) -> bytes:
     )
 
 
-#: The one error of a request that was executed.
+#: The only error that a request can return after it was executed.
 RESPONSE_GIVEN_UP: Final = error_body(UnknownError(_TOO_LARGE))
 #: Answers to fenced writes.
 FENCED_BODIES: Final = {
@@ -175,7 +175,7 @@ FENCED_BODIES: Final = {
 
 
 class BatchExecution:
-    """Executes requests in one write transaction; lives as long as that.
+    """Executes requests in one write transaction, and lives as long as that transaction.
 
     Invariants:
         - Between requests the group of ``writer`` is empty.
@@ -219,7 +219,7 @@ class BatchExecution:
         self.caller_of = b""
         self.is_internal = False
         self.budgets: tuple[Budget, ...] = ()
-        #: What its requests so far count towards `_ENTRY_RESPONSE_BYTES_MAX`.
+        #: Bytes that the batch's requests have counted towards `_ENTRY_RESPONSE_BYTES_MAX` so far.
         self._response_bytes = 0
         self._position = 0
         #: The caller of the last request that was authorized.
@@ -316,7 +316,7 @@ class BatchExecution:
         """Return a response that may hold keys, encoded.
 
         Raises:
-            _ResponseGivenUp: it lacks some of them.
+            _ResponseGivenUp: the response lacks some of its keys.
         """
         if self._writer.room.is_exceeded:
             raise _ResponseGivenUp
@@ -376,7 +376,7 @@ class BatchExecution:
         check_range(request)
         writer = self._writer
         writer.view.resolve_revision(request.revision)
-        # It changes nothing, so the other members need not come to the same refusal.
+        # A range changes nothing, so the other members need not refuse it too.
         if (meter := self._meter()) is not None:
             check_cost(writer.view, (request,), meter, writer.slicer)
         response = range_response(writer.view, request, self._header(), writer.slicer, writer.room)
@@ -431,7 +431,7 @@ class BatchExecution:
         return encode(LeaseGrantResponse(self._header(), lease.id, lease.granted_ttl))
 
     def _grant(self, lease_id: LeaseID, ttl: int, key: bytes = b"") -> Lease:
-        """Grant a lease; one for a key ends with it."""
+        """Grant a lease. A lease that is created for a key is removed with that key."""
         owner = self._user()
         if owner in self._limits.leases:
             used = self._lessor.owned.get(owner, 0)
@@ -461,8 +461,8 @@ class BatchExecution:
 
     def _lease_expire(self, proposal: Proposal) -> bytes:
         request = cast(LeaseExpireRequest, proposal)
-        # An old leader must not end what a new leader may have renewed. Under an alarm that forbids
-        # to revoke, the leases stay; the leader proposes their end again.
+        # An old leader must not revoke a lease that a new leader may have renewed. While an alarm forbids
+        # revocation, the leases stay, and the leader proposes their expiry again.
         if request.term == self.term and not self._alarms.forbids_revoking:
             for lease_id in request.ids:
                 if lease_id in self._lessor.leases:
@@ -633,26 +633,26 @@ class BatchExecution:
         self._output.auth_changes.append(AuthChanging(request, by))
 
     def _follow_users(self, stored: WritableAuthTables, *, is_extended: bool) -> None:
-        """Go by changed users, roles and limits from the next request on."""
+        """Use the changed users, roles and limits from the next request on."""
         tables.mark_schema(self._transaction)
         self._permissions.refresh(stored)
         self._limits.changed(stored, is_extended=is_extended)
         self._writer.usage = self._limits.usage
 
     def end_entry(self) -> None:
-        """Do what each entry does beside its requests: count keys that were there before their limit."""
+        """Finish an entry by counting a slice of the keys that predate their limit."""
         if self._writer.usage is not None and self._writer.usage.is_counting:
             self._writer.usage.count_slice(self._writer.view, slicer=self._writer.slicer)
 
     def _revoke(self, lease_id: LeaseID) -> None:
-        """End a lease and delete its keys in one revision."""
-        # First, so that a keep-alive that is answered between two slices finds it gone.
+        """Revoke a lease and delete its keys in one revision."""
+        # Remove the lease first, so that a keep-alive that is answered between two slices finds it gone.
         self._forget(lease_id)
         self._writer.delete_keys_of_lease(lease_id)
         self._end()
 
     def _end_leases_without_keys(self) -> None:
-        """End the leases that were made for a key, and have none any more."""
+        """Remove the leases that were created for a key and have no keys left."""
         for lease_id in self._writer.detached:
             self._writer.slicer.worked(1)
             lease = self._lessor.leases.get(lease_id)
@@ -660,7 +660,7 @@ class BatchExecution:
                 self._forget(lease_id)
 
     def _forget(self, lease_id: LeaseID) -> None:
-        """End a lease; its keys are not touched."""
+        """Remove a lease without touching its keys."""
         self._lessor.revoke(lease_id)
         self._output.counts.leases_revoked += 1
         self._transaction.table(Table.LEASE).delete(pack_lease(lease_id))

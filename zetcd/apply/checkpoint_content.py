@@ -1,7 +1,7 @@
-"""What a checkpoint of format 2 holds of a store, and how a store is made of that again.
+"""What a format 2 checkpoint contains, and how a store is rebuilt from it.
 
-It holds the records, and the tables without versions. The index, the keys of leases and the counts follow from the
-records: they are made again when the checkpoint is loaded, so it cannot carry their damage.
+A checkpoint holds the records and the unversioned tables. The index, the keys of leases and the counts are derived
+from the records when the checkpoint is loaded, so it cannot carry over damage to them.
 """
 
 from __future__ import annotations
@@ -85,7 +85,7 @@ def load(blocks: Iterator[Block], backend: Backend, key_id: int) -> None:
     """Fill an empty store with checksums, which encrypts with the key ``key_id``.
 
     Raises:
-        CorruptCheckpoint: a block is of no table that checkpoints hold.
+        CorruptCheckpoint: a block belongs to a table that checkpoints do not hold.
     """
     has_leases, is_done = False, False
     while not is_done:
@@ -129,7 +129,7 @@ def _add(transaction: WriteTransaction, number: int, rows: list[tuple[bytes, byt
 
 
 def _attach_keys(transaction: WriteTransaction, start: bytes) -> bytes | None:
-    """Attach the live keys from ``start`` on to their leases; return where to continue, None = nowhere."""
+    """Attach the live keys from ``start`` on to their leases; return the next start, or None at the end."""
     rev, lease_keys = transaction.table(Table.REV), transaction.table(Table.LEASE_KEYS)
     items = transaction.table(Table.INDEX).first_items(start, None, _KEYS_PER_TRANSACTION + 1)
     for place, entry in items[:_KEYS_PER_TRANSACTION]:

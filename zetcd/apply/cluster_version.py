@@ -13,7 +13,7 @@ class StoredVersion:
     """The cluster's version, as one store has it."""
 
     def __init__(self, transaction: ReadTransaction, applied: Index) -> None:
-        """Load it from a store that has the entries up to ``applied``."""
+        """Load the version from a store that has applied the entries up to ``applied``."""
         version, followed = tables.load_cluster_version(transaction)
         self.current: ClusterVersion = version
         #: Some member has run the previous release since the downgrade. Members may differ in what they have seen.
@@ -47,7 +47,7 @@ class StoredVersion:
             self.was_rolled_back = True
 
     def save(self, transaction: WriteTransaction, applied: Index) -> None:
-        """Store it. During a downgrade every transaction does so, and those of the previous release do not."""
+        """Store the version. During a downgrade every transaction does so, unlike those of the previous release."""
         tables.save_cluster_version(
             transaction, self.current, 0 if self.was_rolled_back else applied
         )

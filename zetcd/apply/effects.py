@@ -1,9 +1,9 @@
 """Adds up what entries write, as they write it; the input of `zetcd.apply.running_digest`.
 
-It stands between the execution of entries and the tables, so a new kind of entry counts with no code of its own.
-Background work, and what apply stores at the end of a transaction, do not pass through it.
+This module wraps the tables while entries are executed, so a new kind of entry is counted without extra code.
+Background work, and the state that apply stores at the end of a transaction, bypass it.
 
-What counts is part of the log's rules: members that differ in it would find each other wrong.
+Which writes are counted is part of the log's rules. Members that disagreed would report each other as corrupt.
 """
 
 from __future__ import annotations
@@ -38,7 +38,7 @@ def counted_part(table: Table, key: bytes, value: bytes) -> bytes | None:
         # Each founder has the others' URLs as its own configuration spells them.
         return b""
     if table is Table.AUTH:
-        # They are stored once for a transaction, and a count of release 0.2.0 depends on compaction's progress.
+        # Usage rows are stored once per transaction, and the counts of release 0.2.0 depend on compaction's progress.
         return None if key.startswith(USE_PREFIXES) else value
     if table is Table.META and key.startswith(tables.REMOVED_PREFIX):
         return b""
@@ -51,7 +51,7 @@ class Effects:
     __slots__ = ("total",)
 
     def __init__(self) -> None:
-        """Start with nothing."""
+        """Start with a sum of 0."""
         self.total = 0
 
     def add(self, table: Table, key: bytes, value: bytes, *, is_deleted: bool = False) -> int:
@@ -65,7 +65,7 @@ class Effects:
 
 
 class CountedTransaction:
-    """A write transaction whose changes are added to `Effects`. Whoever began it ends it."""
+    """A write transaction that adds its changes to `Effects`. The caller commits the underlying transaction."""
 
     __slots__ = ("_effects", "_transaction")
 

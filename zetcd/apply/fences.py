@@ -1,4 +1,4 @@
-"""The table of fences: which writes of native clients must do nothing, on every member alike.
+"""The replicated table of fences, which says which writes of native clients must have no effect.
 
 A write of a session that can be fenced has a *write id* in its entry: the session, an index that was committed before
 the client sent the write, and the request id. A fence names a session and a request id.
@@ -6,7 +6,7 @@ the client sent the write, and the request id. A fence names a session and a req
 The table is bounded. Forgetting the oldest fences raises the *floor* to the index of their entry. A write that they
 could concern was sent before that entry, so its write id has a lower index, and every such write is refused.
 
-Invariant: once a fence is executed, no write of its session up to its request id is.
+Invariant: once a fence is executed, no write of its session with a request id up to the fence's is executed.
 """
 
 from __future__ import annotations
@@ -38,10 +38,10 @@ def delete_fences(transaction: WriteTransaction) -> None:
 
 
 class Fences:
-    """The table, as the store has it."""
+    """The table of fences, as the store holds it."""
 
     def __init__(self, transaction: ReadTransaction, sessions_max: int = SESSIONS_MAX) -> None:
-        """Load it."""
+        """Load the table from the store."""
         self._sessions_max = sessions_max
         self.floor: Index = 0
         stored: list[tuple[Index, int, RequestID]] = []
@@ -78,7 +78,7 @@ class Fences:
             self._forget_oldest(transaction)
 
     def _forget_oldest(self, transaction: WriteTransaction) -> None:
-        # All of one entry: the store does not keep their order.
+        # Drop all fences of the oldest entry together, because the store does not keep their order.
         meta = transaction.table(Table.META)
         self.floor = self._oldest_index()
         meta.put(_FLOOR_KEY, b"%d" % self.floor)
@@ -89,7 +89,7 @@ class Fences:
         return next(iter(self.sessions.values()))[1]
 
     def clear(self, transaction: WriteTransaction) -> None:
-        """Forget everything, and the floor too."""
+        """Remove all fences and reset the floor."""
         delete_fences(transaction)
         self.sessions.clear()
         self.floor = 0

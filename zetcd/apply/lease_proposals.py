@@ -28,9 +28,9 @@ def lease_proposals(
 
     Args:
         lessor: Nothing is due unless it is primary.
-        term: In which this member leads.
+        term: The term in which this member leads.
         now: Monotonic time in seconds.
-        limits: Bounds.
+        limits: The limits on one call.
     """
     if not lessor.is_primary:
         return ()

@@ -17,7 +17,7 @@ and the gateway asks them again. Their leases are renewed all the same, so that 
 While authentication is on, each question is authorized with the keys that its lease has in the leader's store at that
 moment. A keep-alive costs the same however many they are.
 
-Time does not pass in here: everything is checked again in each `ready`.
+This module has no timers: every call of `ready` checks everything again.
 """
 
 from __future__ import annotations
@@ -65,7 +65,7 @@ QUERIES_MAX: Final = 4096
 KEYS_BYTES_MAX: Final = 12 * 1024 * 1024
 #: How long the other answers of a query wait for the checkpoints of some renewals.
 SETTLE_SECONDS: Final = 0.1
-#: What a listed key counts beside its own bytes.
+#: Bytes charged for each listed key in addition to its length.
 _KEY_OVERHEAD_BYTES: Final = 2
 
 _Question = LeaseKeepAliveRequest | LeaseTimeToLiveRequest
@@ -106,7 +106,7 @@ class LeaseQueries:
         self._applier = applier
         self._backend = backend
         self._waiting: list[LeaderQuery] = []
-        #: How many of them, from the first, have been checked.
+        #: Number of waiting queries, counted from the first, that have been checked.
         self._seen = 0
         self._unsettled: list[_Unsettled] = []
         self._keys_bytes_max = keys_bytes_max
@@ -119,7 +119,7 @@ class LeaseQueries:
         return len(self._waiting) + len(self._unsettled)
 
     def step(self, query: LeaderQuery) -> None:
-        """Take a query in."""
+        """Accept a query."""
         if len(self) >= QUERIES_MAX:
             self._refuse(query, RequestTooManyRequests())
         else:
@@ -191,7 +191,7 @@ class LeaseQueries:
         self._unsettled.append(_Unsettled(query, answers, unsettled, now))
 
     def _settle(self, item: _Unsettled, leader: LeaderInfo, now: float) -> None:
-        """Let an answer go once its checkpoints are applied, or without the renewals that still wait for theirs."""
+        """Send an answer once its checkpoints are applied, or without the renewals that still wait for theirs."""
         refusal = _refusal(item.query.term, leader)
         if refusal is not None:
             self._refuse(item.query, refusal)
@@ -281,7 +281,7 @@ class LeaseQueries:
         return encode(LeaseKeepAliveResponse(header, lease_id, ttl))
 
     def _stays(self, lease_id: LeaseID, backlog: Backlog) -> bool:
-        """Return whether ``backlog`` neither makes nor ends a lease."""
+        """Return whether ``backlog`` neither grants nor revokes the lease."""
         lease, transaction = self._applier.lessor.leases.get(lease_id), self._applier.transaction
         if backlog.is_unreadable or transaction is None:
             return False
@@ -351,7 +351,7 @@ class LeaseQueries:
         """Refuse what the caller may not ask; return the keys that the answer lists."""
         permissions, role = self._applier.permissions, self._applier.role
         is_renewal = isinstance(question, LeaseKeepAliveRequest)
-        # A held source still says the TTLs that its standby must know.
+        # A held source still reports TTLs, because its standby needs them.
         if self._is_stopped and (is_renewal or role.record.is_standby):
             raise role.refusal()
         if not _lists_keys(question):
@@ -359,7 +359,7 @@ class LeaseQueries:
                 caller, question, partial(self._deciding_keys, transaction, caller)
             )
             return []
-        # First without keys: a stranger must not cost their listing.
+        # Authorize without the keys first, so that an unknown caller cannot make the member list them.
         permissions.authorize(caller, question, lambda _: ())
         keys = self._attached_keys(transaction, question.id)
         permissions.authorize(caller, question, lambda _: keys)
@@ -389,7 +389,7 @@ class LeaseQueries:
     def _time_to_live(
         self, lease: LeaseID, header: ResponseHeader, now: float, keys: list[bytes]
     ) -> LeaseTimeToLiveResponse:
-        """Answer one question about what is left of a lease."""
+        """Answer one time-to-live request."""
         left = self._applier.lessor.time_to_live(lease, now)
         listed = () if left.ttl < 0 else tuple(keys)
         return LeaseTimeToLiveResponse(header, lease, left.ttl, left.granted_ttl, listed)

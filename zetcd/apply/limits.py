@@ -1,7 +1,7 @@
-"""What the log may not exceed: keys and bytes of prefixes and users, and leases of users.
+"""The limits that apply enforces: on the keys and bytes of prefixes and users, and on the leases of users.
 
-How much there is comes from the log alone, so every member refuses the same requests. It is stored in the transaction
-that changes it. How many requests a user makes, and how many watches the user has, is the gateways' matter.
+Usage is derived from the log alone, so every member refuses the same requests. It is stored in the transaction that
+changes it. The gateways enforce the limits on request rates and on watches.
 """
 
 from __future__ import annotations
@@ -17,7 +17,7 @@ _SpansByRoles = dict[tuple[str, ...], list[Span]]
 
 
 class Limits:
-    """The limits of one store that apply keeps.
+    """The limits that apply enforces for one store.
 
     Invariant: between transactions, ``usage`` and ``leases`` are what the tables hold.
     """
@@ -26,7 +26,7 @@ class Limits:
 
     def __init__(self, tables: AuthTables) -> None:
         """Load what is stored."""
-        #: Most leases of a user, by name.
+        #: The maximum number of leases, by user name.
         self.leases: dict[str, int] = {}
         #: None = there is no limit on keys or bytes.
         self.usage: Usage | None = None
@@ -45,7 +45,7 @@ class Limits:
         self._take(tables, stored, is_extended=False)
 
     def changed(self, tables: WritableAuthTables, *, is_extended: bool = False) -> None:
-        """Take in changed limits, users and roles; only new or changed ranges are counted again.
+        """Reload changed limits, users and roles. Only new or changed ranges are counted again.
 
         ``is_extended``: the entry has version 2 of the log, so no earlier member executes it.
         """

@@ -1,8 +1,8 @@
 """What a membership change does to the member table; pure.
 
-Raft's own rule (`zetcd.raft.membership.next_conf_state`) decides who votes afterwards. It knows ids only.
-The table follows it, whatever was proposed: what that rule does not take changes nothing here either.
-What may be proposed at all is in `zetcd.membership`.
+Raft's own rule (`zetcd.raft.membership.next_conf_state`) decides who votes afterwards, but knows only ids. The
+table follows that rule: a change that raft ignores has no effect here either. `zetcd.membership` decides which
+changes may be proposed.
 """
 
 from __future__ import annotations
@@ -23,13 +23,13 @@ _MEMBER_DECODER: Final = decoder_of(Member)
 def changed_member(
     members: Mapping[NodeID, Member], change: ConfChange, after: ConfState
 ) -> Member | None:
-    """Return what the table holds of the changed member afterwards; None = nothing.
+    """Return the member's row after the change; None if it has none.
 
     Attributes that a member has published survive promotion and update of its peer URLs.
 
     Args:
         members: The table before.
-        change: Of one member.
+        change: The change of one member.
         after: The members after the change, as raft's rule says.
     """
     node_id = change.node_id

@@ -33,7 +33,7 @@ class ChangeDue(NamedTuple):
 
 
 class AuthChanging(NamedTuple):
-    """A change of users, roles, permissions or limits, or of whether users count."""
+    """A change of users, roles, permissions or limits, or a switch of authentication on or off."""
 
     request: AuthChange | LimitSetRequest
     #: The user who made it; empty while authentication was off.
@@ -41,10 +41,10 @@ class AuthChanging(NamedTuple):
 
 
 class ApplyCounts:
-    """How much was done; for status and metrics."""
+    """Counters of the work done, for status and metrics."""
 
     def __init__(self) -> None:
-        """Start with nothing."""
+        """Start with all counters at 0."""
         #: Entries that were executed.
         self.entries = 0
         #: Entries skipped because the store already held them.
@@ -72,10 +72,10 @@ class ApplyCounts:
 
 
 class ApplyOutput:
-    """Everything that follows from one transaction; meant only after its commit."""
+    """All results of one transaction. They are valid only after its commit."""
 
     def __init__(self) -> None:
-        """Start with nothing."""
+        """Start with an empty output."""
         #: Results of the batches that originated on this node, in log order.
         self.results: list[ResultsDue] = []
         #: Events for watch, in revision order. Very large revisions are omitted: watch reads them from the store.
@@ -92,7 +92,7 @@ class ApplyOutput:
         self.has_replayed_users = False
         #: What members have published, in log order.
         self.publications: list[PublishRequest] = []
-        #: What has changed of users, roles, permissions and limits, in log order.
+        #: The changes of users, roles, permissions and limits, in log order.
         self.auth_changes: list[AuthChanging] = []
         #: Revisions whose compaction was scheduled: call `Applier.compact_step` between batches until
         #: done.

@@ -11,7 +11,7 @@ from typing import Final
 from zetcd.messages.fence import WRITE_ID, WRITE_ID_BYTES, Fence
 from zetcd.scalars import RequestID, Revision
 
-#: Together about 170,000 writes.
+#: Size and number of the chunks. Together they hold about 170,000 writes.
 CHUNK_BYTES: Final = 64 * 1024
 CHUNKS_MAX: Final = 64
 #: Write ids that the fences of one entry may visit; searching a chunk counts as `_CHUNK_WORK` of them.
@@ -25,7 +25,8 @@ class RecentWrites:
     def __init__(self, revision: Revision, *, is_first: bool) -> None:
         """Begin at ``revision``; ``is_first``: nothing was ever executed before."""
         self._current = bytearray()
-        #: Each with the revision at its start, oldest first. A write sent after a later revision is not before it.
+        #: The chunks, oldest first, each with the revision at its start. A write that was sent after a later
+        #: revision cannot be in an earlier chunk.
         self._chunks: deque[tuple[Revision, bytearray]] = deque(maxlen=CHUNKS_MAX)
         self._chunks.append((-1 if is_first else revision, self._current))
         self._work_left = _ENTRY_WORK_MAX
@@ -38,7 +39,7 @@ class RecentWrites:
             self._chunks.append((revision, self._current))
 
     def begin_entry(self) -> None:
-        """Allow the work of another entry."""
+        """Reset the work budget for the next entry."""
         self._work_left = _ENTRY_WORK_MAX
 
     def executed(self, fence: Fence) -> tuple[RequestID, ...] | None:

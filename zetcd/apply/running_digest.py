@@ -1,7 +1,7 @@
 """The running digest: one number over the effects of all entries, equal on all members at the same index.
 
-After each entry it takes in what that entry has written (`zetcd.apply.effects`) and the revision. So it does not depend
-on how entries fall into transactions. It is a row of META, and travels in checkpoints.
+After each entry, the digest adds that entry's writes (`zetcd.apply.effects`) and the revision, so it does not
+depend on how entries are grouped into transactions. It is stored in META, and included in checkpoints.
 
 It begins at the entry that gives the cluster a version with digests, and again when the alarm CORRUPT is turned off.
 What the store held before is taken in by *steps*: that entry, and each internal batch without requests, reads the next
@@ -35,7 +35,7 @@ STEP_ROWS: Final = 256
 STEP_BYTES: Final = 1024 * 1024
 #: Keys that were written since the digest began need no read. This many count as a row, so that steps outrun writers.
 _NEW_KEYS_PER_ROW: Final = 32
-#: What steps read, in this order.
+#: The tables that steps read, in this order.
 _TABLES: Final = (Table.MEMBER, Table.ALARM, Table.LEASE, Table.AUTH, Table.INDEX)
 #: Digests of past entries that are kept in memory: several seconds at the highest rate.
 KEPT_DIGESTS: Final = 65_536
@@ -51,7 +51,7 @@ class StoredDigest(NamedTuple):
 
     applied: Index
     value: int
-    #: The entry at which it began.
+    #: Index of the entry at which the digest began.
     begin_index: Index
     #: Keys of this revision and earlier ones are taken in by steps.
     begin_revision: Revision
@@ -61,7 +61,7 @@ class StoredDigest(NamedTuple):
 
     @property
     def is_complete(self) -> bool:
-        """It covers what the store held at its beginning, too."""
+        """Whether the digest also covers everything that the store held when the digest began."""
         return self.position >= len(_TABLES)
 
 
@@ -92,7 +92,7 @@ class RunningDigest:
         self._begin_revision = stored.begin_revision
         self._position = stored.position
         self._place = stored.place
-        #: The values up to that at ``_index``, without a gap.
+        #: The digests of consecutive entries, ending with the entry at ``_index``.
         self._kept: deque[int] = deque([self._value] if self.is_running else [], KEPT_DIGESTS)
 
     def at(self, index: Index) -> int | None:
@@ -117,13 +117,13 @@ class RunningDigest:
         self.step(transaction, slicer)
 
     def end(self, transaction: WriteTransaction) -> None:
-        """Keep no digest any more, and leave none in the store."""
+        """Stop the digest, and delete it from the store."""
         self.is_running = False
         self._kept.clear()
         transaction.table(Table.META).delete(DIGEST_KEY)
 
     def step(self, transaction: WriteTransaction, slicer: Slicer) -> None:
-        """Take in the next rows of those that were there at the beginning."""
+        """Add the next rows that predate the digest."""
         while self.is_running and self._position < len(_TABLES):
             table = _TABLES[self._position]
             if table is Table.INDEX:
@@ -136,7 +136,7 @@ class RunningDigest:
             self._position, self._place = self._position + 1, b""
 
     def _take_rows(self, transaction: WriteTransaction, table: Table) -> bytes | None:
-        """Take in rows of a table; return the key to continue with, None = the table has ended."""
+        """Add rows of a table to the digest; return the key to continue with, or None at the end of the table."""
         size = 0
         for rows, (key, value) in enumerate(transaction.table(table).scan(self._place, None)):
             if rows == STEP_ROWS or size >= STEP_BYTES:
@@ -145,12 +145,12 @@ class RunningDigest:
         return None
 
     def _take_keys(self, transaction: WriteTransaction, slicer: Slicer) -> bytes | None:
-        """Take in the records of live keys, likewise."""
+        """Add the records of live keys to the digest, as `_take_rows` does for rows."""
         records, old = transaction.table(Table.REV), entry_bound(self._begin_revision)
         work = size = 0
         for place, entry in transaction.table(Table.INDEX).scan(self._place, None):
             slicer.worked(1)
-            # A tombstone decides nothing: some members have removed it already.
+            # Tombstones must not affect the digest, because some members have removed them already.
             if entry[ENTRY_FLAGS] & TOMBSTONE:
                 continue
             if work >= STEP_ROWS * _NEW_KEYS_PER_ROW or size >= STEP_BYTES:
@@ -162,7 +162,7 @@ class RunningDigest:
         return None
 
     def end_entry(self, index: Index, revision: Revision) -> None:
-        """Take in the effects of the entry at ``index``, after which the store is at ``revision``."""
+        """Add the effects of the entry at ``index``, after which the store is at ``revision``."""
         self._index = index
         if self.is_running:
             packed = _ENTRY.pack(self.effects.total & _TOTAL_MASK, revision)
@@ -171,7 +171,7 @@ class RunningDigest:
         self.effects.total = 0
 
     def save(self, transaction: WriteTransaction) -> None:
-        """Store it, in the transaction that stores the index of its last entry."""
+        """Store the digest in the transaction that stores the index of its last entry."""
         if self.is_running:
             head = _ROW.pack(
                 self._index, self._value, self._begin_index, self._begin_revision, self._position

@@ -1,4 +1,4 @@
-"""Executes what the log has for a standby: what its source has done, and changes of the cluster's role."""
+"""Executes a standby's log entries: replays of the source's changes, and changes of the cluster's role."""
 
 from __future__ import annotations
 
@@ -39,13 +39,13 @@ from zetcd.mvcc.store import StoreWriter
 from zetcd.mvcc.view import View
 from zetcd.scalars import Revision
 
-#: What only a primary that is not held executes.
+#: Request types that are executed only by a primary that is not held.
 _OF_PRIMARY: Final = frozenset(
     [kind for kind, row in CALLS.items() if not row.is_for_standbys] + [LeaseExpireRequest]
 )
 #: Bytes of a key that a message shows.
 _SHOWN_BYTES: Final = 80
-#: A page ends at one of these.
+#: A page ends when it reaches either of these limits.
 _PAGE_KEYS: Final = 2_000
 _PAGE_BYTES: Final = 2 * 1024 * 1024
 #: Keys that are visited at once.
@@ -56,9 +56,9 @@ class StoredRole:
     """The cluster's role, as one store has it."""
 
     def __init__(self, transaction: ReadTransaction) -> None:
-        """Load it."""
+        """Load the role from the store."""
         self.record: StandbyRecord = load_record(transaction)
-        #: The cluster is a standby, or held: the one check that every request costs.
+        #: The cluster is a standby, or is held. On any other cluster, a request pays only for this one check.
         self.is_restricted: bool = _is_restricted(self.record)
 
     def save(self, transaction: WriteTransaction, record: StandbyRecord) -> None:
@@ -67,7 +67,7 @@ class StoredRole:
         save_record(transaction, record)
 
     def refusal(self) -> ZetcdError:
-        """Return the error for what a restricted cluster does not do."""
+        """Return the error with which a restricted cluster refuses a request."""
         return IsStandby() if self.record.is_standby else HeldForCutover()
 
     def was_primary_since(self, revision: Revision) -> bool:
@@ -97,7 +97,7 @@ def _is_restricted(record: StandbyRecord) -> bool:
 
 
 def replay_refusal(record: StandbyRecord, request: ReplayRequest, revision: Revision) -> str:
-    """Return why a replay is not meant for a store at ``revision``; empty = it is."""
+    """Return why a replay does not apply to a store at ``revision``; empty if it does."""
     if not record.is_standby:
         return "this cluster is a primary"
     if record.peer not in (0, request.source):
@@ -122,7 +122,7 @@ def replay_leases(
 
 
 def replay_revision(writer: StoreWriter, lessor: Lessor, events: Sequence[Event]) -> str:
-    """Make the changes of the next revision in the open group; or none, and return why they do not fit the store."""
+    """Replay the next revision in the open group. If its events contradict the store, only return why."""
     revision = writer.state.current_revision + 1
     if not events:
         return f"revision {revision} has no events"
@@ -162,7 +162,7 @@ def _created_and_version(entry: bytes | None) -> tuple[int, int]:
 
 
 def _misfit(event: Event, revision: Revision, stored: tuple[int, int], lessor: Lessor) -> str:
-    """Return why a store that has ``stored`` of a key would not come to this event."""
+    """Return why this event cannot follow from the key's ``stored`` state."""
     kv, created, version = event.kv, stored[0], stored[1]
     if not kv.key or kv.mod_revision != revision:
         return f"the event is of revision {kv.mod_revision}" if kv.key else "the key is empty"
@@ -188,7 +188,7 @@ def are_newer(given: ReplayedUsers, record: StandbyRecord) -> bool:
 def replay_users(stored: WritableAuthTables, given: ReplayedUsers) -> None:
     """Replace users, roles and limits. Tokens stay valid unless their user's password has changed."""
     state = stored.state()
-    # Whoever has cached permissions goes by a new revision.
+    # A new revision invalidates all cached permissions.
     revision = max(given.revision, state.revision + 1)
     known = {each.name: each for each in stored.users()}
     for user in given.users:
@@ -234,7 +234,7 @@ def keys_page(view: View, query: KeysQuery, work_max: int = SLICE_KEYS) -> KeysP
     size = 0
     while not scan.is_done:
         place = scan.next_index_key
-        # A longer place in the index is no key.
+        # A longer index key is not a real key, so a page cannot continue from it.
         if reading.work >= work_max and place is not None and len(place) < PLAIN_BYTES_MAX:
             return KeysPage(tuple(kvs), place)
         for each in scan.take(_STEP_KEYS):

@@ -1,4 +1,4 @@
-"""How the record of a cluster's role lies in the table META."""
+"""The layout of a cluster's role record in the table META."""
 
 from __future__ import annotations
 

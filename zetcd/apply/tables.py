@@ -1,4 +1,4 @@
-"""What is stored beside keys: leases, members, membership, identity."""
+"""The stored state other than keys: leases, members, the membership and the store's identity."""
 
 from __future__ import annotations
 
@@ -29,13 +29,13 @@ from zetcd.version import LOG_VERSION_CLUSTER
 SCHEMA_VERSION: Final = 6
 #: Schema version of a store that every program may open.
 _OPEN_SCHEMA_VERSION: Final = 1
-#: Authentication is on, or there are limits: version 0.1.0 refuses the store, as everybody could do everything there.
+#: Schema version of a store with authentication or limits. Version 0.1.0 refuses it, as it would enforce neither.
 _GUARDED_SCHEMA_VERSION: Final = 2
-#: Something is encrypted, which earlier programs would take for records.
+#: Schema version of a store with encrypted data, which earlier releases would mistake for plain records.
 _ENCRYPTED_SCHEMA_VERSION: Final = 3
-#: There is a write rate, or a limit on the keys or bytes of a user. Earlier programs would not keep it.
+#: Schema version with a write rate, or a limit on a user's keys or bytes. Earlier releases would not enforce them.
 _EXTENDED_LIMITS_SCHEMA_VERSION: Final = 4
-#: A user has a budget, or a limit on connections. Version 0.2.0 would ignore it.
+#: Schema version with a user's budget or connection limit, which version 0.2.0 would ignore.
 _BUDGETS_SCHEMA_VERSION: Final = 5
 #: Maps the cluster's log version to that release's newest schema version, which all earlier releases refuse.
 _CLUSTER_SCHEMA_VERSIONS: Final = {3: 5, 4: 6}
@@ -48,13 +48,13 @@ _LEASE: Final = struct.Struct(">QQ")
 _ENDS_WITH_KEYS: Final = 1
 _INHERITED: Final = 2
 _MEMBER_KEY: Final = struct.Struct(">Q")
-#: Keys of META that hold what a removed member was, one for each, by its id in sixteen digits.
+#: Prefix of the META keys that each hold one removed member. The member's id follows in sixteen digits.
 REMOVED_PREFIX: Final = b"removed/"
 _REMOVED_STOP: Final = b"removed0"
 #: Keys of META that hold what a member can execute, as text. Version 0.1.0 stores none, whatever others publish.
 LOG_VERSION_PREFIX: Final = b"log_version/"
 _LOG_VERSION_STOP: Final = b"log_version0"
-#: The cluster's version stands there as that of member 0: 0.3.0 then skips it in checks, and drops it in restores.
+#: The cluster version is stored as the version of member 0, so 0.3.0 skips it in checks and drops it in restores.
 _CLUSTER_VERSION_KEY: Final = b"log_version/0000000000000000"
 #: Key of META with the ids of the keys that decrypt the store. Each member encrypts for itself, so they may differ.
 ENCRYPTION_KEY: Final = b"encryption_keys"
@@ -67,7 +67,7 @@ DIGEST_KEY: Final = b"digest"
 
 
 class Abilities(NamedTuple):
-    """What a member has said that it can do."""
+    """The capabilities that a member has published."""
 
     #: The member's `zetcd.version.LOG_VERSION`; 0 = version 0.1.0.
     log_version: int = 0
@@ -76,7 +76,7 @@ class Abilities(NamedTuple):
 
 
 class Identity(Message, frozen=True):
-    """Whose store this is."""
+    """The cluster and the member to which a store belongs."""
 
     cluster_id: int
     member_id: NodeID
@@ -93,14 +93,14 @@ def initialise(backend: Backend, identity: Identity, members: tuple[Member, ...]
 
     Args:
         backend: The tables.
-        identity: Of this member.
-        members: Members of the cluster at index 0; the voters are those that are no learners.
+        identity: This member's identity.
+        members: Members of the cluster at index 0; the voters are those that are not learners.
 
     Returns:
         Whether the store was empty.
 
     Raises:
-        DataDirMismatch: the store is of another cluster, member or version.
+        DataDirMismatch: the store belongs to another cluster, member or version.
     """
     with backend.write() as transaction:
         meta = transaction.table(Table.META)
@@ -116,7 +116,7 @@ def initialise(backend: Backend, identity: Identity, members: tuple[Member, ...]
 
 
 def adopt(backend: Backend, identity: Identity) -> None:
-    """Make a store this member's that was restored from a checkpoint, perhaps of another member.
+    """Assign a store to this member after it was restored from a checkpoint, possibly another member's.
 
     Raises:
         DataDirMismatch: it is empty, or of another cluster or version.
@@ -135,7 +135,7 @@ def adopt(backend: Backend, identity: Identity) -> None:
 
 
 def refound(transaction: WriteTransaction, identity: Identity, members: tuple[Member, ...]) -> None:
-    """Make a store that of the first member of a new cluster: keys, leases and users stay.
+    """Convert a store for the first member of a new cluster. Keys, leases and users are kept.
 
     Members, those that were removed, alarms, fences and the role belong to the old cluster. So does the key that
     signs tokens.
@@ -170,7 +170,7 @@ def refound(transaction: WriteTransaction, identity: Identity, members: tuple[Me
 def make_standby(
     transaction: WriteTransaction, source: int = 0, source_members: tuple[NodeID, ...] = ()
 ) -> None:
-    """Make a restored store that of a standby, as `StandbyRecord` says it; call it after `refound`."""
+    """Mark a restored store as a standby by writing its `StandbyRecord`. Call this after `refound`."""
     users = AuthTables(transaction).state()
     save_record(
         transaction,
@@ -186,7 +186,10 @@ def make_standby(
 
 
 def mark_schema(transaction: WriteTransaction) -> None:
-    """Let only programs open the store that know what it has: the cluster's version, users, limits, encryption."""
+    """Set the schema version, so that only releases that support the store's content can open it.
+
+    That content is the cluster version, users, limits and encryption.
+    """
     meta = transaction.table(Table.META)
     stored = meta.get(IDENTITY_KEY)
     if stored is not None:
@@ -198,7 +201,7 @@ def mark_schema(transaction: WriteTransaction) -> None:
         elif log_version:
             version = _CLUSTER_SCHEMA_VERSIONS[log_version]
         elif load_record(transaction).is_standby:
-            # It has no cluster's version yet, and earlier programs would take writes.
+            # The store has no cluster version yet, and earlier releases would accept writes.
             version = SCHEMA_VERSION
         elif any(has_budget(each) for each in users.limits()):
             version = _BUDGETS_SCHEMA_VERSION
@@ -275,7 +278,7 @@ def delete_removed(transaction: WriteTransaction, member_id: NodeID) -> None:
 
 
 def load_abilities(transaction: ReadTransaction | WriteTransaction) -> dict[NodeID, Abilities]:
-    """Return what members can do, those that have said it."""
+    """Return the capabilities of the members that have published them."""
     meta = transaction.table(Table.META)
     stored = meta.scan(LOG_VERSION_PREFIX, _LOG_VERSION_STOP)
     return {
@@ -419,7 +422,7 @@ def save_lease(transaction: WriteTransaction, lease: Lease) -> None:
 
 
 def is_same_store(identity: bytes, other: bytes) -> bool:
-    """Return whether two records of META name the same member; what may read its store is another matter."""
+    """Return whether two identity records name the same member, ignoring their schema versions."""
     stored = [_IDENTITY_DECODER.decode(each) for each in (identity, other)]
     return stored[0] == replace(stored[1], schema_version=stored[0].schema_version)
 

@@ -1,6 +1,6 @@
-"""What each kind of request demands of a user; `zetcd.auth.rules` says which check is whose.
+"""The permission checks for each kind of request. `zetcd.auth.rules` maps requests to checks.
 
-A check raises `PermissionDenied`, or returns. Admins pass without one.
+A check either returns or raises `PermissionDenied`. Administrators skip the checks.
 """
 
 from __future__ import annotations
@@ -26,7 +26,7 @@ from zetcd.messages.lease import LeaseKeepAliveRequest, LeaseRevokeRequest, Leas
 from zetcd.messages.watch import WatchCreateRequest
 from zetcd.scalars import LeaseID
 
-#: Returns the keys that are attached to a lease; none for one that there is not.
+#: Returns the keys that are attached to a lease; none if the lease does not exist.
 KeysOfLease: TypeAlias = Callable[[LeaseID], Iterable[bytes]]
 #: Compares what a user may do with what the user asks for.
 Check: TypeAlias = Callable[[Grants, Message, KeysOfLease], None]
@@ -66,7 +66,7 @@ def read_history(grants: Grants, request: Message, keys_of_lease: KeysOfLease) -
 
 
 def put(grants: Grants, request: Message, keys_of_lease: KeysOfLease) -> None:
-    """Demand permission to write the key, and those that end with it; to read what is returned."""
+    """Demand permission to write the key and the other keys of its lease, and to read what is returned."""
     wanted = cast(PutRequest, request)
     grants.demand_write(wanted.key)
     if wanted.prev_kv:
@@ -84,7 +84,7 @@ def put_ttl(grants: Grants, request: Message, keys_of_lease: KeysOfLease) -> Non
 
 
 def delete_range(grants: Grants, request: Message, keys_of_lease: KeysOfLease) -> None:
-    """Demand permission to write the range; to read what is returned."""
+    """Demand permission to write the range, and to read what is returned."""
     wanted = cast(DeleteRangeRequest, request)
     grants.demand_write(wanted.key, wanted.range_end)
     if wanted.prev_kv:
@@ -92,7 +92,7 @@ def delete_range(grants: Grants, request: Message, keys_of_lease: KeysOfLease) -
 
 
 def txn(grants: Grants, request: Message, keys_of_lease: KeysOfLease) -> None:
-    """Demand what compares read and what both branches do, at every level."""
+    """Demand the permissions for the compares and for both branches, at every level of nesting."""
     left = [cast(TxnRequest, request)]
     while left:
         each = left.pop()

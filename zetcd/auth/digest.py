@@ -1,4 +1,4 @@
-"""One number over all users, roles and limits: equal on all members that hold the same."""
+"""A checksum of all users, roles and limits. It is equal on all members that have the same ones."""
 
 from __future__ import annotations
 
@@ -23,7 +23,7 @@ def digest(records: Records) -> int:
 def digest_steps(current: Callable[[], Records]) -> Iterator[int | None]:
     """Yield None after each slice, and the `digest` at last; ``current`` returns the records for a step.
 
-    The fields are named one by one: those that a later version adds must not make it differ from this one.
+    The fields are listed explicitly, so that fields added by a later version do not change the digest.
     """
     crc = 0
     for users, has_more in in_slices(lambda first: current().users(first)):

@@ -1,4 +1,4 @@
-"""What one user may do, by all of the user's roles together."""
+"""The permissions of one user, merged from all of the user's roles."""
 
 from __future__ import annotations
 
@@ -45,7 +45,7 @@ class Grants:
         """Demand the role ``root``.
 
         Raises:
-            PermissionDenied: the user has it not.
+            PermissionDenied: the user lacks the role.
         """
         if not self.is_admin:
             raise PermissionDenied
@@ -54,7 +54,7 @@ class Grants:
         """Demand permission to read a range.
 
         Raises:
-            PermissionDenied: the user has it not.
+            PermissionDenied: the user lacks the permission.
         """
         if not self.is_admin and not self._reads.covers(key, range_end):
             raise PermissionDenied
@@ -63,7 +63,7 @@ class Grants:
         """Demand permission to write a range.
 
         Raises:
-            PermissionDenied: the user has it not.
+            PermissionDenied: the user lacks the permission.
         """
         if not self.is_admin and not self._writes.covers(key, range_end):
             raise PermissionDenied

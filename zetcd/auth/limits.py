@@ -1,4 +1,4 @@
-"""What sets and removes limits of users and prefixes, and what is wrong with one.
+"""Validates, sets and removes the limits of users and prefixes.
 
 Users and prefixes have the same limits, except that a prefix has no leases, connections or budget.
 Keys have no owner. The keys of a user are those that the user's roles may write.
@@ -22,11 +22,11 @@ from zetcd.messages.limits import (
     LimitSetRequest,
 )
 
-#: Limits at most: every member has all of them in memory.
+#: Maximum number of limits. Every member keeps all of them in memory.
 LIMITS_MAX: Final = 1_000
-#: Bytes of the longest prefix: of longer keys the index holds a hash from there on.
+#: Maximum length of a prefix. The index replaces the rest of a longer key with a hash.
 PREFIX_BYTES_MAX: Final = 470
-#: Highest number of a limit: sums of them fit into 64 bits.
+#: Maximum value of a limit, chosen so that sums fit into 64 bits.
 NUMBER_MAX: Final = 2**62
 
 _USER_NUMBERS: Final = ("leases", "request_keys", "response_bytes", "connections")
@@ -70,10 +70,10 @@ def writable_ranges(records: Records, name: str) -> list[tuple[bytes, bytes | No
 
 
 def set_limit(records: WritableRecords, limit: Limit) -> Limit | None:
-    """Set a limit in place of an earlier one; one without numbers removes it.
+    """Set a limit, replacing any earlier one. A limit whose values are all 0 removes the earlier one.
 
     Returns:
-        The earlier one; None: there was none.
+        The earlier limit; None if there was none.
 
     Raises:
         InvalidArgument: names the field that is wrong.
@@ -97,12 +97,12 @@ def set_limit(records: WritableRecords, limit: Limit) -> Limit | None:
 
 
 def holder_of(limit: Limit) -> Holder:
-    """Return whom or what a limit is for."""
+    """Return the user and the prefix to which a limit applies."""
     return limit.user, limit.prefix
 
 
 def check_limit(limit: Limit) -> bool:
-    """Check a limit; return whether it has no numbers.
+    """Validate a limit; return whether all of its values are 0.
 
     Raises:
         InvalidArgument: names the field that is wrong.

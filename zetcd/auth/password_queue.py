@@ -12,10 +12,10 @@ from typing import Final, Generic, TypeVar
 
 from zetcd.messages.node import PasswordCheck, PasswordHash
 
-#: The sender: a gateway's address, which means nothing here.
+#: The type of a sender: a gateway's address, which is opaque here.
 S = TypeVar("S")
 
-#: Different passwords that wait at a time, and those of one name from one address.
+#: Limits on the distinct passwords that wait: in total, and for one user at one address.
 CHECKS_MAX: Final = 4096
 CHECKS_OF_USER_MAX: Final = 4
 #: Logins that wait for one check.
@@ -36,7 +36,7 @@ class _Client:
 
 
 class PasswordQueue(Generic[S]):
-    """What waits for the workers."""
+    """The password checks and hashes that wait for a worker."""
 
     def __init__(self) -> None:
         """Start empty."""
@@ -88,7 +88,7 @@ class PasswordQueue(Generic[S]):
         return [*self._checks.pop(check)]
 
     def take(self) -> list[tuple[S, PasswordCheck | PasswordHash]]:
-        """Return the questions whose turn it is, which one computation answers; empty: none waits."""
+        """Return the next requests, which one computation answers together; empty if none is waiting."""
         if self._hashes:
             return [self._hashes.popleft()]
         if not self._clients:

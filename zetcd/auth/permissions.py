@@ -19,7 +19,7 @@ class Records(Protocol):
     """Users and roles as one transaction sees them, wherever they are stored."""
 
     def state(self) -> AuthState:
-        """Return what is stored beside users and roles."""
+        """Return the stored `AuthState`."""
         ...
 
     def user(self, name: str) -> User | None:
@@ -42,7 +42,7 @@ class Records(Protocol):
 
 
 class Permissions:
-    """What users may do, as of the last `refresh`; made for each user at the user's first request.
+    """The users' permissions as of the last `refresh`. Each user's are computed at that user's first request.
 
     Invariant: ``_grants`` is what the records say at ``revision``.
     """
@@ -52,7 +52,7 @@ class Permissions:
     def __init__(self, records: Records) -> None:
         """Read ``records``, as `refresh` does."""
         self._grants: dict[str, Grants] = {}
-        #: Nothing is checked while this is false: ask first, it costs one ``if``.
+        #: Whether authentication is on. Nothing is checked otherwise, so callers can test this cheap flag first.
         self.is_enabled = False
         #: Auth revision.
         self.revision = 0
@@ -60,7 +60,7 @@ class Permissions:
         self.refresh(records)
 
     def refresh(self, records: Records) -> None:
-        """Take in what has changed: one small read, unless it is much.
+        """Pick up changes to the records. This usually costs one small read.
 
         Args:
             records: Must be readable until the last `authorize` before the next call.
@@ -76,8 +76,8 @@ class Permissions:
         """Refuse what the caller may not do.
 
         Args:
-            caller: On whose behalf ``request`` is made.
-            request: Of a client; the type decides, see `zetcd.auth.rules`.
+            caller: The user who makes ``request``.
+            request: A client's request. Its type selects the check; see `zetcd.auth.rules`.
             keys_of_lease: Looks up the keys of a lease, in the same transaction.
 
         Raises:

@@ -41,9 +41,9 @@ class Ranges:
         return list(zip(self._starts, self._ends, strict=True))
 
     def covers(self, key: bytes, range_end: bytes = b"") -> bool:
-        """Return whether a request for this range stays within.
+        """Return whether the granted ranges cover a request for this range.
 
-        One whose range is empty (it ends before it begins) reads nothing: its key decides.
+        An empty range (one that ends before it begins) reads nothing, so only its key is checked.
         """
         position = bisect_right(self._starts, key) - 1
         if position < 0:

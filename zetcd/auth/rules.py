@@ -1,4 +1,4 @@
-"""The table that says what each kind of request demands; one that is missing is refused to everybody.
+"""Maps each type of request to its permission check. A type that is not listed is refused to everybody.
 
 Requests of the node itself (`ProposalBatch.is_internal`) are not checked, so those that no client makes are missing.
 """

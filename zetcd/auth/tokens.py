@@ -1,6 +1,6 @@
-"""Simple tokens, by which every member knows who has logged in at another one.
+"""Simple tokens, which every member can verify no matter where the user logged in.
 
-A token says what it proves, and nothing is stored of it:
+A token is self-contained, and nothing about it is stored:
 
     version  issued at        auth revision  nonce    user   HMAC-SHA256 of all that
     1 byte   8 bytes, Unix s  8 bytes        8 bytes  UTF-8  32 bytes
@@ -8,7 +8,7 @@ A token says what it proves, and nothing is stored of it:
 in base64url without padding. The key is `AuthState.token_key`, which is made when authentication is
 turned on: nobody can forge a token, and turning it off ends them all.
 
-Must never look at more of a token than its length before that is known to be small.
+A token's length must be checked before anything else in it is read.
 """
 
 from __future__ import annotations
@@ -22,7 +22,7 @@ from typing import Final, NamedTuple, Protocol
 from zetcd.auth.permissions import Records
 from zetcd.messages.auth import AuthState, Caller
 
-#: Longer texts are no tokens: a name fits a key of the store, of 511 bytes.
+#: Maximum length of a token. It suffices because a user's name fits into a store key of 511 bytes.
 TOKEN_CHARS_MAX: Final = 768
 #: Random bytes that keep two tokens of one second apart.
 NONCE_BYTES: Final = 8
@@ -33,12 +33,12 @@ _MAC_BYTES: Final = 32
 
 
 class SimpleToken(NamedTuple):
-    """What a token says; true only if `is_genuine`."""
+    """The claims of a token. They can be trusted only after `is_genuine`."""
 
     user: str
     #: Unix seconds.
     issued_at: int
-    #: When the password was checked.
+    #: The auth revision at which the password was checked.
     auth_revision: int
     #: All of the above as it was signed, and the signature.
     signed: bytes
@@ -53,7 +53,7 @@ def make_token(key: bytes, user: str, *, issued_at: int, auth_revision: int, non
 
 
 def read_token(text: str) -> SimpleToken | None:
-    """Return what a token says of itself; None: the text is not a token."""
+    """Parse a token without verifying it; return None if the text is not a token."""
     if len(text) > TOKEN_CHARS_MAX or not text.isascii():
         return None
     try:
@@ -79,20 +79,20 @@ class Proof(NamedTuple):
     """What a token proves."""
 
     caller: Caller
-    #: Unix seconds. Later it is checked again.
+    #: Unix time after which the token is verified again.
     expires_at: float
-    #: How long each use prolongs it, at the gateway where it is used; 0 = not at all.
+    #: Seconds by which each use extends the token, at the gateway where it is used; 0 = no extension.
     renewal_seconds: float = 0
 
 
 class Tokens(Protocol):
-    """A kind of tokens, as `auth-token` chooses it."""
+    """A token provider, as selected by `auth-token`."""
 
     def issue(self, user: str, state: AuthState) -> str:
         """Return a token for a user who has given the right password.
 
         Raises:
-            ZetcdError: this member can make none.
+            ZetcdError: this member cannot issue tokens.
         """
         ...
 
@@ -100,7 +100,7 @@ class Tokens(Protocol):
         """Return what a token proves; None: it rests upon records that are not applied here yet.
 
         Raises:
-            InvalidAuthToken: nothing, now or later.
+            InvalidAuthToken: the token is invalid, and will stay so.
         """
         ...
 

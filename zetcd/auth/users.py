@@ -1,4 +1,4 @@
-"""What changes users and roles: etcd's checks in their order, and what is stored then.
+"""Changes users and roles, with the same checks as etcd and in the same order.
 
 A check that fails leaves everything as it was.
 """
@@ -49,7 +49,7 @@ from zetcd.messages.auth import (
 from zetcd.messages.base import Message
 from zetcd.messages.limits import Limit
 
-#: Bytes of the longest name of a user or role: with one more it is a key of a table.
+#: Maximum length of a user or role name. With a one-byte prefix, the name becomes a key of a table.
 NAME_BYTES_MAX: Final = 510
 
 
@@ -57,7 +57,7 @@ class WritableRecords(Records, Protocol):
     """Users and roles in a write transaction."""
 
     def save_state(self, state: AuthState) -> None:
-        """Store what is beside users and roles."""
+        """Store the `AuthState`."""
 
     def save_user(self, user: User) -> None:
         """Store a user."""
@@ -66,13 +66,13 @@ class WritableRecords(Records, Protocol):
         """Store a role."""
 
     def delete_user(self, name: str) -> None:
-        """Forget a user."""
+        """Delete a user."""
 
     def delete_role(self, name: str) -> None:
-        """Forget a role."""
+        """Delete a role."""
 
     def save_limit(self, limit: Limit) -> None:
-        """Store a limit in place of that of the same user or prefix."""
+        """Store a limit, replacing any limit of the same user or prefix."""
 
     def delete_limit(self, limit: Limit) -> None:
         """Forget the limit of the same user or prefix."""
@@ -82,7 +82,7 @@ def change(records: WritableRecords, request: AuthChange) -> None:
     """Do what ``request`` asks for; permissions are not checked here.
 
     Raises:
-        ZetcdError: as etcd refuses it; nothing has changed.
+        ZetcdError: the request is refused with etcd's error; nothing has changed.
     """
     _CHANGES[type(request)](records, request)
 

@@ -1,8 +1,8 @@
-"""The addresses at which other members are connected to, where their URLs have names.
+"""Chooses the addresses at which to connect to members whose URLs contain host names.
 
-ZeroMQ is given addresses only (`zetcd.name_lookup`). This decides which one, and when a name is looked up
-again: every second while it leads to no connection, otherwise now and then. A new answer moves the
-connection; without an answer it stays where it is.
+ZeroMQ is given only addresses (`zetcd.name_lookup`). This module chooses the address, and decides when to resolve a
+name again: every second while there is no connection, and otherwise occasionally. A new answer moves the
+connection. If the lookup gets no answer, the connection stays.
 
 Invariant: an address is used until a name server has said something else.
 """
@@ -16,19 +16,19 @@ from zetcd.config.urls import PEER_SCHEMES, HostPort, is_secure, parse_url, with
 
 #: A name without a connection is looked up this often: its member may have moved.
 _LOOKUP_SECONDS: Final = 1.0
-#: A name with a connection may lead elsewhere, too: its address may be another member's by now.
+#: A connected name is resolved again this often, because its address may belong to another member by now.
 _REFRESH_SECONDS: Final = 10.0
-#: An address has this long to become a connection before the next one of its name is tried; longer with each
-#: round, for members that are far away.
+#: Time allowed for connecting to an address before the name's next address is tried. It grows with each round, for
+#: the sake of distant members.
 _PATIENCE_SECONDS: Final = 2.0
 _PATIENCE_SECONDS_MAX: Final = 16.0
-#: Names of nodes that are no members; others are not looked up until these are forgotten.
+#: Limit on the host names of non-members. Further names are not resolved until these are forgotten.
 _STRANGERS_MAX: Final = 8
 _STRANGER_SECONDS: Final = 30.0
 
 
 class _Host:
-    """One name."""
+    """The state of one host name."""
 
     __slots__ = ("addresses", "asked_at", "lookup_at", "patience", "position", "tried_since")
 
@@ -38,7 +38,7 @@ class _Host:
         self.asked_at = 0.0
         self.lookup_at = 0.0
         self.patience = _PATIENCE_SECONDS
-        #: When its address began to be without a connection; None = it has one.
+        #: When the current address was first seen without a connection; None while it is connected.
         self.tried_since: float | None = None
 
     @property
@@ -48,23 +48,23 @@ class _Host:
 
 
 class AddressBook:
-    """The names of other members, and where they lead."""
+    """The host names of other members, and their addresses."""
 
     def __init__(self) -> None:
-        """Know no name."""
+        """Start without any names."""
         self._hosts: dict[str, _Host] = {}
         self._member_names: frozenset[str] = frozenset()
-        #: Names of nodes that are no members, and until when they are kept.
+        #: Host names of non-members, each with the time until which it is kept.
         self._strangers: dict[str, float] = {}
 
     def keep(self, urls: Iterable[str]) -> None:
-        """Know exactly the names in ``urls``, and those of strangers."""
+        """Track exactly the host names in ``urls``, and those of non-members."""
         self._member_names = frozenset(filter(None, map(_name_in, urls)))
         names = self._member_names | self._strangers.keys()
         self._hosts = {name: self._hosts.get(name) or _Host() for name in sorted(names)}
 
     def keep_stranger(self, urls: Iterable[str], now: float) -> None:
-        """Know the names of a node that is no member for a while; anybody may claim to be one."""
+        """Track a non-member's host names for a limited time, because anybody can send them."""
         self._forget_strangers(now)
         for name in filter(None, map(_name_in, urls)):
             if name not in self._hosts and len(self._strangers) < _STRANGERS_MAX:
@@ -104,7 +104,7 @@ class AddressBook:
         return names
 
     def ask_again(self) -> None:
-        """Make every name due: the last questions may be lost."""
+        """Make every name due for a lookup, because the last requests may have been lost."""
         for host in self._hosts.values():
             host.lookup_at = 0.0
 
@@ -118,7 +118,7 @@ class AddressBook:
         host.position = addresses.index(before) if before in addresses else 0
         if host.address == before:
             return False
-        # Its time starts over.
+        # The new address gets the full time to connect.
         host.tried_since = None
         return True
 
@@ -153,5 +153,5 @@ def _address_of(url: str) -> HostPort | None:
     try:
         return None if is_secure(url) else parse_url(with_address(url), PEER_SCHEMES)
     except ValueError:
-        # What other members say of themselves may be no URL; nobody is connected to it.
+        # Another member may advertise an invalid URL. No connection is made to it.
         return None

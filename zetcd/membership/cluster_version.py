@@ -1,4 +1,4 @@
-"""Decides whose formats a cluster writes; pure.
+"""Decides which release's formats a cluster writes; pure.
 
     no version ── all members run this release ──► this release's ── downgrade enable ──► the previous release's
                                                         ▲                                          │
@@ -31,7 +31,7 @@ from zetcd.messages.node import MemberTable
 from zetcd.scalars import Index, Term
 from zetcd.version import LOG_VERSION, LOG_VERSION_PREVIOUS, SAME_FORMATS, first_release_with
 
-#: What etcd takes for a version: with or without a patch.
+#: A version as etcd accepts it, with or without a patch number.
 _VERSION: Final = re.compile(r"(\d+\.\d+)(\.\d+)?", re.ASCII)
 _PREVIOUS: Final = first_release_with(LOG_VERSION_PREVIOUS).rpartition(".")[0]
 

@@ -46,7 +46,7 @@ _NEEDED: Final = {
 
 
 class Clients(Enum):
-    """What becomes of connections to the addresses that a standby has taken from its source."""
+    """How a standby treats connections to the addresses that it has taken over from its source."""
 
     WAITING = "waiting"
     PASSED = "passed"
@@ -56,13 +56,13 @@ class Clients(Enum):
 def switch(
     record: StandbyRecord, request: SwitchRequest, members: Sequence[NodeID], revision: Revision
 ) -> tuple[StandbyRecord, str]:
-    """Return the record after a request, and why it was refused; empty = it was not.
+    """Return the record after a request, and the reason for a refusal, which is empty on success.
 
     Args:
-        record: before the request.
-        request: of the entry.
-        members: all of this cluster, learners too.
-        revision: of the store.
+        record: the record before the request.
+        request: the entry's request.
+        members: all members of this cluster, including learners.
+        revision: the store's revision.
     """
     action = request.action
     if action is SwitchAction.GET:

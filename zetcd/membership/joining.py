@@ -1,11 +1,11 @@
-"""Finds out who a node is that a running cluster was told of, from what its members say.
+"""Determines the identity of a joining node from the answers of a running cluster's members.
 
 As in etcd, the cluster must have been told of the node first (`member add`). The node is the member that has its
 peer URLs, written as a name or as an address. Its ``initial-cluster`` only says whom to ask, so it may be outdated.
 It may be of the cluster's version, which is the lowest one of its members, or one minor newer.
 Errors begin with etcd's words and end with what to do.
 
-Of several answers the one counts that knows most of the log: a member may be behind.
+A member may be behind, so the answer with the highest applied index is used.
 """
 
 from __future__ import annotations
@@ -42,14 +42,14 @@ class Joining(NamedTuple):
     name: str
     #: This node's peer URLs.
     peer_urls: tuple[str, ...]
-    #: Where others are asked.
+    #: The peer URLs at which to ask other members.
     asked_urls: tuple[str, ...]
     #: Peer URLs by name of every member, as configured; None = it knows only whom to ask.
     initial_cluster: Mapping[str, tuple[str, ...]] | None = None
 
     @classmethod
     def of(cls, name: str, initial_cluster: Mapping[str, tuple[str, ...]]) -> Joining:
-        """Return what a node knows that was told every member."""
+        """Return the `Joining` of a node whose configuration lists every member."""
         asked = [url for each, urls in initial_cluster.items() if each != name for url in urls]
         return cls(name, initial_cluster[name], tuple(asked), initial_cluster)
 
@@ -60,13 +60,13 @@ def identify(
     addresses: Addresses = NOTHING_KNOWN,
     version: str = API_VERSION,
 ) -> Found:
-    """Return who a joining node is.
+    """Return the identity of a joining node.
 
     Args:
-        answers: At least one.
+        answers: The members' answers; at least one.
         joining: What the node knows.
         addresses: Where the names in URLs lead, as far as they were looked up.
-        version: Of the etcd API that this node serves.
+        version: The version of the etcd API that this node serves.
 
     Raises:
         CannotJoin: the answers are of several clusters, not what is configured, or of a cluster of
@@ -95,8 +95,8 @@ def is_own_cluster(answer: MembersAnswer, cluster_id: int, token: str) -> bool:
     """Return whether a founder without a log has met its own cluster, which has served before.
 
     Args:
-        answer: Of a running member.
-        cluster_id: That the founder's configuration would give a new cluster.
+        answer: The answer of a running member.
+        cluster_id: The id that the founder's configuration would give a new cluster.
         token: Its ``initial-cluster-token``. Another token asks for another cluster.
     """
     has_served = any(each.client_urls or each.native_urls for each in answer.members)
@@ -117,7 +117,7 @@ def _how_to_add(answer: MembersAnswer, joining: Joining) -> str:
 
 
 def _difference(members: Sequence[Member], joining: Joining, addresses: Addresses) -> str:
-    """Return in etcd's words how a cluster is not what is configured; empty: it is."""
+    """Return how the cluster differs from the configuration, in etcd's words; empty if it does not."""
     if joining.initial_cluster is None:
         return ""
     configured = joining.initial_cluster.values()
@@ -172,7 +172,7 @@ def names_in(urls: Iterable[str]) -> tuple[str, ...]:
 def are_same_places(
     urls: Iterable[str], others: Iterable[str], addresses: Addresses = NOTHING_KNOWN
 ) -> bool:
-    """Say whether each URL leads to where one of the others leads, and none is left over.
+    """Return whether two lists of URLs resolve to the same endpoints, one for one.
 
     As in etcd, a host name and its address are the same place. Scheme and port must be equal.
     """
@@ -201,7 +201,7 @@ def _places(url: str, addresses: Addresses) -> frozenset[tuple[str, str, int]]:
 
 
 def _address_of(url: str) -> HostPort | None:
-    """Return where a URL leads; None: what others say of themselves is no URL."""
+    """Return the address in a URL; None if another member has advertised an invalid URL."""
     try:
         return parse_url(url, PEER_SCHEMES)
     except ValueError:

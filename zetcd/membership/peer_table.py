@@ -1,10 +1,10 @@
 """Tracks where every other member is reached, and which members were removed.
 
-The member table, which apply makes of the log, is the rule. It is not enough for a member that is behind:
-its leader may be a member that it has not heard of yet, or one that has moved. It could not answer,
-and so never catch up. Therefore a member that gets no answer introduces itself, and what it says of itself
-counts until the log says something newer. A member may be wrong about itself: its configuration or its log may be old.
-So while it is heard and cannot be reached, each of the URLs that are known of it is tried in turn.
+The member table, which apply builds from the log, is authoritative. But it is not enough for a lagging member,
+whose leader may be unknown to it or may have moved. Such a member could not answer, and would never catch up. So a
+member that gets no answer introduces itself, and its introduction applies until the log has newer information. An
+introduction can be wrong too, if the sender's configuration or log is old. While a member is heard from but cannot
+be reached, each of its known URLs is therefore tried in turn.
 
 Invariant: nobody who was removed is in `members`.
 """
@@ -19,15 +19,16 @@ from zetcd.messages.cluster import Member
 from zetcd.messages.node import MemberTable, PeerIntroduction
 from zetcd.scalars import NodeID
 
-#: Members that may be known by their own word alone; more than any cluster has.
+#: Limit on the members that are known only from their introductions. It exceeds the size of any cluster.
 _INTRODUCED_MAX: Final = 64
-#: Introductions, one a second, that may find no connection before other URLs are tried; more each time, for slow names.
+#: Number of introductions (one a second) without a connection before other URLs are tried. It grows each time, for
+#: the sake of names that resolve slowly.
 _PATIENCE: Final = 3
 _PATIENCE_MAX: Final = 24
 
 
 class _Search:
-    """The places where one member may be, the likeliest first."""
+    """The candidate URLs of one member, the most likely first."""
 
     __slots__ = ("introduction", "misses", "patience", "places")
 
@@ -35,13 +36,13 @@ class _Search:
         self.introduction = introduction
         configured, logged = introduction.peer_urls, introduction.logged_urls
         places = [in_table, logged, configured] if logged else [configured, in_table]
-        #: The first one is in use.
+        #: The candidates; the first is in use.
         self.places = list(dict.fromkeys(each for each in places if each))
         self.misses = 0
         self.patience = _PATIENCE
 
     def observe(self, *, is_connected: bool) -> None:
-        """Move to the next place if this one has had its time."""
+        """Move to the next candidate if the current one has failed for too long."""
         self.misses = 0 if is_connected else self.misses + 1
         if self.misses >= self.patience:
             self.places.append(self.places.pop(0))
@@ -49,10 +50,10 @@ class _Search:
 
 
 class PeerTable:
-    """Where the members are, as far as one of them knows."""
+    """The peer URLs of all members, as far as this member knows them."""
 
     def __init__(self) -> None:
-        """Know nobody."""
+        """Start without any members."""
         self._table = MemberTable(())
         #: What members said of themselves, unless the log has said something newer.
         self._introduced: dict[NodeID, _Search] = {}
@@ -61,11 +62,11 @@ class PeerTable:
 
     @property
     def table(self) -> MemberTable:
-        """The member table as apply told it last."""
+        """The member table that apply last reported."""
         return self._table
 
     def update(self, table: MemberTable) -> None:
-        """Take a new member table; what it newly says of a member counts more than its introduction."""
+        """Store a new member table. A member's changed URLs in it override that member's introduction."""
         before = {each.id: each.peer_urls for each in self._table.members}
         self._table, self._members = table, None
         for member in table.members:
@@ -75,7 +76,7 @@ class PeerTable:
             self._introduced.pop(gone.id, None)
 
     def introduce(self, introduction: PeerIntroduction, *, is_connected: bool = True) -> bool:
-        """Take a member's word for where it is; return whether it is to be reached elsewhere now."""
+        """Accept the URLs in a member's introduction; return whether the URLs to use have changed."""
         sender = introduction.sender
         if not introduction.peer_urls or self.removed(sender) is not None:
             return False
@@ -111,7 +112,7 @@ class PeerTable:
         return tuple(members[node_id] for node_id in sorted(members))
 
     def removed(self, node_id: NodeID) -> Member | None:
-        """Return what a member was that was removed; None: this one was not."""
+        """Return the record of a removed member; None if this member was not removed."""
         return next((each for each in self._table.removed if each.id == node_id), None)
 
     def check(self) -> None:

@@ -3,10 +3,10 @@
 A member serves and says that it is ready once this is done: then it knows its place in the cluster, and
 the way to the leader and back has worked.
 
-It also says what it can execute. Members of version 0.1.0 do not store that, and lack it once they are upgraded.
-So a member that lacks it of another one asks with its own proposal, once after each start, and the others answer with
-theirs. A member that was down, or got a snapshot, may not have heard the question. So a member that is not alone
-publishes itself once after each start, asked or not.
+The member also publishes its log version. Members of version 0.1.0 do not store log versions, and lack them after
+an upgrade. A member that lacks another's version therefore asks for it in its own proposal, once after each start,
+and the others answer with theirs. A member that was down, or was sent a snapshot, may miss the question. So every
+member of a larger cluster publishes itself once after each start, whether asked or not.
 
 Invariant: nothing is due before the member is in the member table, without a leader, or when it is done.
 """
@@ -20,8 +20,8 @@ from zetcd.messages.cluster import Member, PublishRequest
 from zetcd.scalars import NodeID
 from zetcd.version import LOG_VERSION
 
-#: A proposal may be lost, above all the first one: the connection to the leader may be younger than the
-#: news of who leads. It is repeated after this time, then after twice as long each time.
+#: Delay before a proposal is repeated; it doubles each time. The first proposal is the most likely to be lost,
+#: because a member may learn who leads before it is connected to the leader.
 _RETRY_SECONDS_MIN: Final = 0.1
 _RETRY_SECONDS_MAX: Final = 2.0
 
@@ -32,10 +32,10 @@ def is_started(node_id: NodeID, members: Iterable[Member]) -> bool:
 
 
 class Publication:
-    """What one member wants the member table to say of it."""
+    """Publishes one member's attributes to the member table."""
 
     def __init__(self, wanted: Member, encryption_keys: tuple[int, ...] = ()) -> None:
-        """Want the name and the client URLs of ``wanted`` in the table, and that others know its keys."""
+        """Prepare to publish the name and client URLs of ``wanted``, and the ids of its encryption keys."""
         self.wanted: Final = wanted
         self._encryption_keys = encryption_keys
         self._is_member = False
@@ -44,9 +44,9 @@ class Publication:
         self._is_announced = False
         self._has_leader = False
         self.is_done = False
-        #: Another member lacks what this member can execute.
+        #: Another member does not know this member's log version.
         self._is_missed = False
-        #: This member lacks it of another one.
+        #: This member does not know another member's log version.
         self._is_lacking = False
         self._has_asked = False
         self._retry_seconds = _RETRY_SECONDS_MIN
@@ -71,7 +71,7 @@ class Publication:
         self._is_lacking = any(each != self.wanted.id for each in outdated)
 
     def published(self, request: PublishRequest) -> None:
-        """Take what a member has published, after the member table that follows from it."""
+        """Record a member's publication. Call this after passing in the resulting member table."""
         if request.member.id != self.wanted.id:
             self._is_missed = self._is_missed or request.is_asking
         elif request.log_version == LOG_VERSION:
@@ -80,7 +80,7 @@ class Publication:
             self._has_asked = self._has_asked or request.is_asking
 
     def leader_changed(self, *, has_leader: bool) -> None:
-        """Note that another member leads, or nobody: what was proposed may be lost."""
+        """Record that the leader has changed or is gone, so that earlier proposals may be lost."""
         self._has_leader = has_leader
         self._retry_seconds = _RETRY_SECONDS_MIN
         self._propose_at = float("-inf")

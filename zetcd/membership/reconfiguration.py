@@ -1,10 +1,10 @@
 """Decides whether the leader may propose a change of one member, and why not.
 
-Errors and their order are etcd's. Two things are meant as there and measured otherwise: a member is
-*connected* if the leader has heard it within an election timeout (etcd: if a stream to it has been open
-for 5 s), and *started* once it has published its name.
+The errors and their order are etcd's. Two terms mean the same as in etcd, but are measured differently. A member is
+*connected* if the leader has heard from it within an election timeout (etcd: if a stream to it has been open for 5
+s), and *started* once it has published its name.
 
-Must never change anything: what is allowed here takes effect through the log only.
+This module must never change any state. An allowed change takes effect only through the log.
 """
 
 from __future__ import annotations
@@ -30,13 +30,13 @@ from zetcd.messages.raft import ConfChange, ConfChangeType
 from zetcd.scalars import Index, NodeID
 
 _MEMBER_DECODER: Final = decoder_of(Member)
-#: A learner whose log is this much of the leader's, in percent, is in sync with it (etcd).
+#: As in etcd, a learner is in sync once it has this percentage of the leader's log.
 _IN_SYNC_PERCENT: Final = 90
 
 
 @dataclass(frozen=True, slots=True)
 class Rules:
-    """What the configuration of the leader says."""
+    """The leader's settings for membership changes."""
 
     #: etcd's ``strict-reconfig-check``: refuse what would endanger the quorum.
     is_strict: bool
@@ -53,7 +53,7 @@ class LeaderView:
     removed: tuple[NodeID, ...]
     #: This member.
     leader: NodeID
-    #: Other members that it has heard lately.
+    #: The other members from which the leader has heard recently.
     connected: frozenset[NodeID]
     #: The match index of each other member.
     matches: Mapping[NodeID, Index]
@@ -64,15 +64,15 @@ class LeaderView:
         return next((each for each in self.members if each.id == node_id), None)
 
     def voters(self) -> list[Member]:
-        """Return those who count in quorums."""
+        """Return the voting members."""
         return [each for each in self.members if not each.is_learner]
 
 
 def check(change: ConfChange, standing: LeaderView, rules: Rules) -> None:
-    """Say nothing if ``change`` may be proposed.
+    """Check that ``change`` may be proposed.
 
     Raises:
-        ZetcdError: why not, in etcd's words.
+        ZetcdError: the change is refused; the text is etcd's.
     """
     if change.type is ConfChangeType.REMOVE_NODE:
         _check_removal(change.node_id, standing, rules)
@@ -92,7 +92,7 @@ def _check_addition(change: ConfChange, standing: LeaderView, rules: Rules) -> N
     if rules.is_strict and not is_learner:
         voters = standing.voters()
         started = _started_count(voters)
-        # One voter may become two: how else would a cluster begin to grow.
+        # A single voter may always add a second one, or the cluster could never grow.
         if not (started == 1 and len(voters) == 1):
             _require_started(started, len(voters) + 1)
             _require_connected(_connected_count(voters, standing), len(voters) + 1)
@@ -140,7 +140,7 @@ def _check_removal(node_id: NodeID, standing: LeaderView, rules: Rules) -> None:
         return
     rest = [each for each in standing.voters() if each.id != node_id]
     if not rest:
-        # Strict or not: nobody would be left to remember anything.
+        # This is refused even without the strict check, because no voter would be left to keep the data.
         raise MemberNotEnoughStarted("it is the last voting member")
     if not rules.is_strict:
         return
@@ -154,7 +154,7 @@ def _started_count(voters: list[Member]) -> int:
 
 
 def _connected_count(voters: list[Member], standing: LeaderView) -> int:
-    """Return how many of ``voters`` are there: the leader itself, and whom it hears."""
+    """Return the number of reachable voters, including the leader."""
     return sum(each.id == standing.leader or each.id in standing.connected for each in voters)
 
 

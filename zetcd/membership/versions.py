@@ -1,4 +1,4 @@
-"""Decides which version each member counts as; pure.
+"""Decides which version to assume for each member; pure.
 
 There are two sources. A member publishes its log version after each start, so that it is known while the member
 is stopped. That is stale after a roll-back: 0.2.0 publishes only once it has a leader, and 0.1.0 never does.
@@ -34,8 +34,8 @@ def unnamed_version(message: Message, first_byte: int, known: int | None) -> int
     """Return the log version of a sender whose frames name none; None = still unknown.
 
     Args:
-        message: What it sent.
-        first_byte: Of the encoded message.
+        message: The sender's message.
+        first_byte: The first byte of the encoded message.
         known: What its earlier frames showed; None = nothing.
     """
     length = _LENGTHS_IN_0_1.get(type(message))

@@ -1,4 +1,4 @@
-"""Checkpoints and snapshots, the deciding part: what a file says of itself, and when one is due.
+"""The pure logic of checkpoints and snapshots: the file format, and when a checkpoint is due.
 
 How it works
     A *checkpoint* is one file with the whole state machine at one applied index: the store's content

@@ -23,7 +23,7 @@ from zetcd.scalars import Index
 _FIELDS: Final = struct.Struct(">II")
 _HEAD: Final = struct.Struct(">8sI")
 _PLACE: Final = struct.Struct(">10sQQ")
-#: Level 3 takes half as long again, and saves a few percent.
+#: The zstd level. Level 3 takes 50% longer, and saves only a few percent.
 _LEVEL: Final = 1
 
 #: The number of a table, and some of its keys with their values.

@@ -33,7 +33,7 @@ TRAILER_BYTES: Final = 64
 DIGEST_BYTES: Final = 32
 #: A description needs 16 bytes for each member and some more; this is beyond any cluster.
 DESCRIPTION_BYTES_MAX: Final = 64 * 1024
-#: End of the name of a file that is not a checkpoint yet.
+#: Suffix of a checkpoint file that is not complete yet.
 PARTIAL_SUFFIX: Final = ".partial"
 #: Start of the name of a partial file that a peer is sending; it survives a restart.
 INCOMING_PREFIX: Final = "incoming-"
@@ -48,11 +48,12 @@ class Content(Message, frozen=True):
 
     #: Id of the key that encrypts the blocks; 0 if they are not encrypted.
     key_id: int
-    #: Equal on all members at one index, whatever their keys and however far their compactions were.
+    #: Digest of the content. It is equal on all members at one index, whatever their encryption keys or compaction
+    #: progress.
     digest: bytes
     #: Bytes of all keys and values, before compression.
     content_bytes: int
-    #: Bytes in use in the store that it was made of: about what a restore needs.
+    #: Bytes in use in the source store, which is about what a restore needs.
     store_bytes: int
 
 
@@ -64,7 +65,7 @@ class Description(Message, frozen=True):
     snapshot: SnapshotMetadata
     #: Current revision of the store.
     revision: Revision
-    #: History before it is not readable; 0 = never compacted.
+    #: The oldest readable revision; 0 if the store was never compacted.
     compact_revision: Revision
     #: `zetcd.messages.raft.History.id`; 0 = the history had none yet, or an earlier version wrote this.
     history_id: int = 0
@@ -112,17 +113,17 @@ class CheckpointInfo(NamedTuple):
 
     @property
     def snapshot(self) -> SnapshotMetadata:
-        """Where in the log it stands, and the membership there."""
+        """The checkpoint's position in the log, and the membership at that position."""
         return self.description.snapshot
 
     @property
     def digest(self) -> bytes:
-        """Names the file."""
+        """The SHA-256 that identifies the file."""
         return self.trailer.digest
 
     @property
     def store_bytes(self) -> int:
-        """About how many bytes a store has that is made of it."""
+        """The approximate size of a store that is restored from this checkpoint."""
         content = self.description.content
         return self.trailer.tables_bytes if content is None else content.store_bytes
 

@@ -1,10 +1,10 @@
 """Decides when the next checkpoint is due; never makes one.
 
-A checkpoint costs a whole copy of the store, whatever little has changed since the last one. So it is
-due only after as much log as pays for it: a quarter of the bytes that the copy has to read. That also bounds
-the log on disk, and its replay after a crash.
+A checkpoint copies the whole store, however little has changed. So it is due only once the log has grown enough to
+justify it: by a quarter of the bytes that the copy has to read. This also bounds the size of the log, and the
+replay after a crash.
 
-Only log that has been applied counts: a checkpoint in the middle of a replay shortens the next one by no more.
+Only applied entries count, because a checkpoint in the middle of a replay saves the next replay only those.
 
 Worked example, defaults: ``snapshot-count`` 10,000 entries, at least 64 MiB of log
 
@@ -58,7 +58,7 @@ class LogGrowth(NamedTuple):
     checkpoint_index: Index = 0
     #: Bytes that a copy of the store would have now.
     copy_bytes: int = 0
-    #: Last index of the log; 0 = that which is applied.
+    #: Last index of the log; 0 = the applied index.
     last_index: Index = 0
 
 
@@ -72,8 +72,7 @@ def is_due(growth: LogGrowth, options: PolicyOptions) -> bool:
     if growth.applied_index <= growth.checkpoint_index:
         return False
     if growth.checkpoint_index < growth.marked_index:
-        # The log may have let go of what it stands for, and the file is gone: nothing could be
-        # restored.
+        # The marked checkpoint is gone, and the log that it covered may be too, so the store could not be rebuilt.
         return growth.applied_index >= growth.marked_index
     entries = growth.applied_index - growth.marked_index
     log_bytes = growth.bytes_since_mark

@@ -7,11 +7,11 @@ One connection keeps order, so what arrives is either the next chunk or of no us
     held            0 ──────────► 3 MiB                    asked, not here yet ──► 5 MiB        total 9 MiB
     arrives at      3 MiB: written, ask for one more       4 MiB: of no use, will come again
 
-What has been received is worth keeping only if the rest comes from the same file. Every chunk names the
-file by its digest; another digest means: start over. The same digest is compared with the content when all
-is there, so neither a damaged chunk nor a damaged rest of an earlier try can get through.
+Received data is worth keeping only if the rest comes from the same file. Every chunk identifies the file by its
+digest, and a different digest restarts the transfer. The complete file is verified against that digest, which
+catches both a damaged chunk and damaged data from an earlier attempt.
 
-Must never look into the bytes; what they are worth is decided by their digest alone.
+The receiver must never interpret the bytes. Only the digest decides whether they are valid.
 """
 
 from __future__ import annotations
@@ -36,7 +36,7 @@ class ReceivingOptions:
     requests_inflight_max: int
     #: Seconds without a useful chunk after which the connection is made again.
     retry_seconds: float
-    #: Connections in a row that brought nothing after which the transfer has failed.
+    #: Number of consecutive connections without progress after which the transfer fails.
     retries_max: int
 
 
@@ -65,15 +65,15 @@ class ReceiverReady(NamedTuple):
 
     #: Reconnect, dropping the old connection.
     is_connecting: bool = False
-    #: What was held is of no use: empty the file.
+    #: The data received so far is useless, so the file must be truncated.
     is_restarting: bool = False
     #: Chunks to append, in order.
     received: tuple[Received, ...] = ()
     #: Requests to send.
     requests: tuple[SnapshotRequest, ...] = ()
-    #: All of it is here: verify it against this digest.
+    #: The digest against which to verify the file; set once the file is complete.
     complete: bytes = b""
-    #: Not empty: the transfer has failed.
+    #: Why the transfer failed; empty unless it did.
     error: str = ""
 
 
@@ -119,7 +119,7 @@ class Receiver:
 
     def _chunk(self, chunk: SnapshotChunk, now: float) -> None:
         if self.held.digest not in (b"", chunk.digest):
-            # Another file than the one that was begun.
+            # The chunk belongs to a different file than the data received so far.
             self._restart()
             self._next_retry = now
             return
@@ -133,7 +133,7 @@ class Receiver:
         self.held = Held(chunk.digest, end)
         self._asked = max(self._asked, end)
         if len(chunk.body) < self._chunk_bytes and end < chunk.length_total:
-            # The sender's chunks are smaller: what else was asked for will not follow on this one.
+            # The sender's chunks are smaller, so the other outstanding requests will not line up with this one.
             self._chunk_bytes = len(chunk.body)
             self._asked = end
         self._retries = 0
@@ -145,10 +145,10 @@ class Receiver:
             self._complete = chunk.digest
 
     def content_is_wrong(self, now: float) -> None:
-        """Note that all was here and its digest is not what the sender says: start over, once.
+        """Record that the complete file has the wrong digest, and start over once.
 
-        It may have been damaged here. If it is wrong twice, the sender's file is: asking for that one
-        again only delays the newer one that the leader may have by then.
+        The file may have been damaged on this member. A second mismatch means that the sender's file is damaged,
+        and fetching it again would only delay a newer one that the leader may have by then.
         """
         self._complete = b""
         self._restart()

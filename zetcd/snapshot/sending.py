@@ -9,11 +9,10 @@ per second, up to one second's worth, and a chunk takes its length out. Receiver
     0.00 s   A1 B1 A2 A3 leave: the bucket was full
     0.25 s   room for one more
 
-A receiver that has asked for nothing for a while is forgotten, and so is the one before of the same member: a
-member that gets nothing reconnects, and what its dead connections hold would be missing for the living
-ones. Their files are closed.
+A receiver is dropped, and its file closed, when it has been idle for a while or when its member reconnects. A
+member reconnects if it gets nothing, and its dead connections would otherwise use up the limits.
 
-Must never keep more requests than the limits say: a receiver asks again for what gets no answer.
+The sender must never queue more requests than its limits allow. A receiver repeats unanswered requests.
 """
 
 from __future__ import annotations
@@ -67,7 +66,7 @@ class _Waiting:
 class Sender:
     """All receivers of one member.
 
-    Invariant: every receiver with requests is in turn once, in ``_turns``.
+    Invariant: every receiver with requests appears exactly once in ``_turns``.
     """
 
     def __init__(self, options: SendingOptions, now: float) -> None:
@@ -75,7 +74,7 @@ class Sender:
         self._options = options
         self._receivers: dict[bytes, _Waiting] = {}
         self._turns: deque[bytes] = deque()
-        #: Forgotten because their member has reconnected; not yet taken by `take_idle`.
+        #: Receivers that were dropped because their member reconnected, until `take_idle` returns them.
         self._replaced: list[bytes] = []
         # At least one chunk fits, however low the rate.
         rate = options.bytes_per_second
@@ -83,7 +82,7 @@ class Sender:
         self._bucket.tokens = float(rate)
 
     def step(self, receiver: bytes, request: SnapshotRequest, now: float) -> None:
-        """Take a request; too many, or of too many receivers, are dropped and come again."""
+        """Queue a request. Requests beyond the limits are dropped, and the receiver repeats them."""
         waiting = self._receivers.get(receiver)
         if waiting is None:
             self._forget_connections_of(request.node_id)

@@ -10,5 +10,5 @@ How it works
     `memory` remembers the cluster's archive and the authorities of certificates across restarts.
     `overview` keeps the last hour for the console. `traffic` collects what ``top`` shows.
 
-    The three that decide are pure: time is an argument.
+    The two policies and the shutdown plan are pure: time is an argument.
 """

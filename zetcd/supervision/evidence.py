@@ -10,23 +10,23 @@ from zetcd.health.evidence import CAUSE_FACT, DETAIL_FACT, Cause
 from zetcd.health.standby import Obstacle
 from zetcd.messages.health import ArchiveCondition, ReplicatorReport, StandbyCondition, WriteFailure
 
-#: A gateway that restarts is back sooner.
+#: How long a gateway must be down before it is reported. A restart takes less time.
 _DOWN_SECONDS: Final = 5.0
-#: An archiver polls every second, and one that restarts is back sooner.
+#: Silence after which an archiver is reported. It polls every second, and a restart takes less than this.
 _SILENT_SECONDS: Final = 20.0
 #: A change may wait this much longer than ``--every`` says.
 _LATE_SECONDS: Final = 20.0
-#: What stands for ``--every`` with ``--once``, which may run daily, and with an archiver of an earlier version.
+#: The ``--every`` that is assumed for ``--once``, which may run daily, and for an archiver of an earlier version.
 _ONCE_SECONDS: Final = 26 * 3600.0
 _UNKNOWN_SECONDS: Final = 300.0
-#: A replicator reports twice a second, and one that restarts is back sooner.
+#: Silence after which a replicator is reported. It reports twice a second, and a restart takes less than this.
 _REPLICATOR_SECONDS: Final = 10.0
 #: A longer gap between two checks means that the supervisor itself was not running.
 _PAUSE_SECONDS: Final = 5.0
 
 
 class GatewayFailures:
-    """Collects what the gateways say, and speaks for those that are down."""
+    """Collects the write failures that gateways report, and adds one for each gateway that is down."""
 
     def __init__(self) -> None:
         """Start before any gateway has served."""
@@ -35,7 +35,7 @@ class GatewayFailures:
     def of(
         self, gateways: Mapping[str, Mapping[str, str] | None], now: float
     ) -> tuple[WriteFailure, ...]:
-        """Return the failures, by the facts of each gateway; None = it is not ready."""
+        """Return the write failures, given each gateway's facts, which are None if it is not ready."""
         found = []
         for name, facts in gateways.items():
             if facts is not None:
@@ -51,7 +51,7 @@ class ArchiverWatch:
     """Tells whether the member's archiver runs and keeps up."""
 
     def __init__(self, summary: Callable[[], Summary | None]) -> None:
-        """Start without having heard one; ``summary`` reads what it left beside the log."""
+        """Start before any archiver has polled. ``summary`` reads the archiver's file in the log's directory."""
         self._summary = summary
         #: The archiver's ``--every``; None if it has not polled this supervisor.
         self._every: float | None = None
@@ -62,7 +62,7 @@ class ArchiverWatch:
         self._every, self._heard_at = every_seconds, now
 
     def condition(self, lag_seconds: float | None, now: float) -> ArchiveCondition | None:
-        """Return how the archive is; ``lag_seconds`` is the log's, and None if that waits for no archive."""
+        """Return the archive's condition. ``lag_seconds`` is the log's archive lag, or None if it is not archived."""
         if lag_seconds is None:
             return None
         if now - self._checked_at > _PAUSE_SECONDS:
@@ -83,7 +83,7 @@ class ReplicatorWatch:
     """Tells whether the member's replicator runs, and what it has reported."""
 
     def __init__(self) -> None:
-        """Start without having heard one."""
+        """Start before any replicator has reported."""
         self._report = ReplicatorReport(obstacle=Obstacle.ABSENT.value)
         self._heard_at: float | None = None
 
@@ -92,7 +92,7 @@ class ReplicatorWatch:
         self._report, self._heard_at = report, now
 
     def condition(self, phase: str, now: float) -> StandbyCondition | None:
-        """Return how the standby is; ``phase`` is the store's, and empty if that is no standby."""
+        """Return the standby's condition. ``phase`` comes from the store, and is empty unless it is a standby."""
         if not phase:
             self._heard_at = now
             return None

@@ -43,7 +43,7 @@ _ARCHIVE_LAG: Final = "zetcd_archive_lag_seconds"
 _COMPARED: Final = "zetcd_members_compared_time_seconds"
 _STANDBY_PHASE: Final = "zetcd_standby_phase"
 _FSYNC_SECONDS: Final = 60.0
-#: One slow fdatasync of an idle member makes no slow disk.
+#: Minimum number of samples. One slow fdatasync on an idle member does not mean that the disk is slow.
 _FSYNCS_MIN: Final = 10
 _RESTARTS_SECONDS: Final = 900.0
 #: raft sends its view twice a second, or at each tick if ticks are longer.
@@ -91,14 +91,14 @@ class NodeHealth:
         *,
         traffic: tuple[bool, bytes] = (False, b""),
     ) -> NodeCondition | None:
-        """Take raft's view; return the node's condition if raft has another one.
+        """Record raft's view; return the node's condition if raft's copy is out of date.
 
         Args:
-            view: just received.
-            samples: the newest ones of all actors.
-            restarts: of each actor, since the node started.
+            view: the view that was just received.
+            samples: the newest metrics of all actors.
+            restarts: each actor's restarts since the node started.
             now: monotonic seconds.
-            details: whether this member wants those of the others, and its own.
+            details: whether this member wants the others' details, and its own.
             traffic: the same for ``top``.
         """
         lag = next((each.value for each in samples if each.name == _ARCHIVE_LAG), None)

@@ -1,4 +1,4 @@
-"""Finds out who this node is, before anything of it starts.
+"""Determines this node's identity before any actor starts.
 
     initial-cluster-state   the log on disk     who this node is
     any                     there is one        what the log says: configuration may have changed since
@@ -7,8 +7,8 @@
                                                 else what follows from the configuration
     "existing"              there is none       what the members of the running cluster say
 
-As in etcd, the ``initial-…`` settings count at the first start only. With ``"new"``, settings that
-describe another member than the log's are warned of: the data directory may be in the wrong place.
+As in etcd, the ``initial-…`` settings apply only to the first start. With ``"new"``, a warning is logged if they
+describe a different member than the log does, because the data directory may be in the wrong place.
 
 A process that has ZeroMQ threads must never fork. So the members are asked by a process of its own.
 """
@@ -57,10 +57,10 @@ Ask = Callable[[Config], Found]
 
 
 def identified(config: Config, stop: int, ask: Ask | None = None) -> Config | None:
-    """Return ``config`` with what it takes to know who this node is; None = it was told to stop.
+    """Return ``config`` completed with this node's identity; None if the node was told to stop.
 
     Args:
-        config: of the node.
+        config: the node's configuration.
         stop: descriptor that becomes readable when the node is to stop.
         ask: asks the members of the running cluster.
 
@@ -107,7 +107,7 @@ def _is_too_late_to_found(config: Config) -> bool:
 
 
 def _first_start(config: Config, stop: int) -> Config | None:
-    """Return ``config`` of a founder without a log, which may have lost it; None = it is to stop."""
+    """Return ``config`` for a founder that has no log, and may have lost it; None if the node must stop."""
     if not config.raft.founding_wait:
         return config
     found = _ask_in_child(lambda: _find_own_cluster(config) or Found(0, 0), stop)
@@ -117,7 +117,7 @@ def _first_start(config: Config, stop: int) -> Config | None:
 
 
 def _founder(config: Config, stop: int) -> Config | None:
-    """Return ``config`` of a founder, whose log says who it is if there is one already; None = to stop."""
+    """Return ``config`` for a founder, with the identity from its log if it has one; None if it must stop."""
     try:
         identity = log_identity(Path(config.wal_dir))
     except WalCorruption:
@@ -143,7 +143,7 @@ def _has_own_urls(config: Config, stop: int) -> bool:
     """Check that ``initial-cluster`` gives this node the URLs that it advertises; False = it is to stop.
 
     Raises:
-        ConfigError: they lead elsewhere.
+        ConfigError: the URLs resolve to different endpoints.
     """
     own = parse_initial_cluster(config.initial_cluster).get(config.name, ())
     advertised = config.initial_advertise_peer_urls
@@ -159,10 +159,10 @@ def _has_own_urls(config: Config, stop: int) -> bool:
 
 
 def _compared(config: Config, own: tuple[str, ...]) -> Found:
-    """Return who this node is, once ``own`` has turned out to lead to where it is; names may take a while.
+    """Return this node's identity once ``own`` resolves to its advertised URLs. The lookups may take a while.
 
     Raises:
-        ConfigError: it leads elsewhere.
+        ConfigError: the URLs resolve to different endpoints.
     """
     advertised = config.initial_advertise_peer_urls
     names = NameLookups()
@@ -178,16 +178,16 @@ def _compared(config: Config, own: tuple[str, ...]) -> Found:
             names.start(name)
         select.select([names], [], [], _LOOKUP_INTERVAL_SECONDS)
         if any(each.error for each in names.answers()):
-            # Its server may be about to learn it.
+            # The name server may be about to learn the name.
             time.sleep(_LOOKUP_INTERVAL_SECONDS)
     return Found(config.cluster_id(), config.member_id())
 
 
 def log_identity(directory: Path) -> MemberIdentity | None:
-    """Return whose log is in ``directory``; None: there is none.
+    """Return the identity of the log in ``directory``; None if there is no log.
 
     Raises:
-        WalCorruption: no segment says so.
+        WalCorruption: no segment has a readable identity.
     """
     if not directory.is_dir():
         return None
@@ -229,7 +229,7 @@ def _joining(config: Config) -> Joining:
 
 
 def _ask_in_child(ask: Callable[[], Found], stop: int) -> Found | None:
-    """Ask in a process that may have ZeroMQ threads; None: this one was told to stop meanwhile."""
+    """Ask in a child process, which may have ZeroMQ threads. Return None if the node was told to stop."""
     reader, writer = os.pipe2(os.O_CLOEXEC)
     parent = os.getpid()
     pid = os.fork()

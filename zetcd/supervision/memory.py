@@ -14,7 +14,7 @@ from zetcd.messages.health import ArchiveRecord, NodeCondition
 from zetcd.messages.node import Figure
 from zetcd.runtime.files.remembered import Remembered
 
-#: An archived member that restarts is back sooner than this.
+#: Time without any archiver after which that is reported. The restart of an archived member takes less time.
 _UNARCHIVED_SECONDS: Final = 20.0
 #: The progress of the archive is written at most this often.
 _PROGRESS_SECONDS: Final = 10.0

@@ -48,7 +48,7 @@ class ActorStatus(msgspec.Struct, frozen=True):
     incarnation: int = 0
     #: ``waiting`` (for its restart), ``starting``, ``running``, ``ready`` or ``killed``.
     state: str = ""
-    #: How many times it was started again.
+    #: Number of times that the actor was restarted.
     restarts: int = 0
     uptime_seconds: float = 0.0
     #: CPU use over the last few seconds, as a percentage of one core.

@@ -22,7 +22,7 @@ from zetcd.messages.health import ClusterView
 from zetcd.messages.node import Figure, OverviewAnswer, OverviewQuery
 from zetcd.supervision.node_status import ActorStatus, NodeStatus
 
-#: A page asks every 5 s.
+#: How long details stay wanted after a request. The console polls every 5 s.
 _WANTED_SECONDS: Final = 12.0
 _DETAILS_SECONDS: Final = 5.0
 #: Reports of other members are no older than this while raft sends its views.
@@ -173,7 +173,7 @@ def _archive(status: NodeStatus) -> Archive | None:
 
 
 def archive_id(summary: Summary) -> str:
-    """Return what tells archives apart, without showing every user where they are."""
+    """Return an id that distinguishes archives without revealing their location to every user."""
     if not summary.destination:
         return ""
     # The same path may be one shared directory, or a disk of each machine.

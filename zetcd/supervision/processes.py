@@ -1,4 +1,4 @@
-"""Knows which process each actor is, and how it is.
+"""Tracks the process of each actor, and its state.
 
 Invariant: an actor has at most one process; a new incarnation replaces one that was reported dead.
 """
@@ -21,7 +21,7 @@ _NO_FACTS: tuple[tuple[str, str], ...] = ()
 
 @dataclass(slots=True)
 class ActorProcess:
-    """A process that was asked for."""
+    """An actor's process, from the moment at which it is requested from the spawner."""
 
     address: Address
     incarnation: int
@@ -84,7 +84,7 @@ class ProcessTable:
         return activity_of(process.pid) if process is not None and process.pid else None
 
     def reported(self, address: Address, report: ActorReport) -> None:
-        """Keep what an actor says of itself."""
+        """Store an actor's report."""
         process = self._by_address.get(address)
         if process is not None:
             process.facts = report.facts

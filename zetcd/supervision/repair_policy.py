@@ -28,19 +28,19 @@ from zetcd.messages.damage import DamageFound, Part, RepairCondition
 from zetcd.messages.node import ActorRole
 from zetcd.scalars import Index
 
-#: Repairs within the window; at the next damage the member gives up.
+#: Maximum number of repairs within the window. If the member then finds damage again, it gives up.
 REPAIRS_MAX: Final = 3
 WINDOW_SECONDS: Final = 86_400.0
-#: Repairs that are remembered, with those that do not count.
+#: Maximum number of remembered repairs, including those that do not count towards giving up.
 _REMEMBERED_MAX: Final = 32
 #: A second crash or hang of a reader within this time makes the store suspected, ...
 _SECOND_FAILURE_SECONDS: Final = 600.0
-#: ... unless it was rebuilt within this time, which has not helped then.
+#: ... unless the store was rebuilt within this time, which shows that rebuilding does not help.
 _REBUILT_SECONDS: Final = 3_600.0
 
 _GATEWAYS: Final = frozenset({ActorRole.GATEWAY, ActorRole.ETCD_GATEWAY})
 _READERS: Final = _GATEWAYS | {ActorRole.APPLY, ActorRole.WATCH, ActorRole.SNAPSHOT}
-#: Who must not run while the files of a part are moved.
+#: The actors that must not run while the files of each part are moved.
 HELD: Final = {
     Part.STORE: _READERS,
     Part.LOG: frozenset({ActorRole.RAFT, ActorRole.WAL, ActorRole.SNAPSHOT}),
@@ -60,16 +60,16 @@ class Repair(msgspec.Struct):
 
 
 class Ledger(msgspec.Struct):
-    """What outlives a restart."""
+    """The repair state that survives a restart."""
 
-    #: Oldest first.
+    #: The repairs, oldest first.
     repairs: list[Repair] = []
     #: The damage at which the member gave up; empty = it has not.
     gave_up: str = ""
 
 
 class Seen(NamedTuple):
-    """What the living actors have said; None = nothing yet."""
+    """What the running actors have reported. A field is None until its actor has reported."""
 
     applied: Index | None = None
     #: Number of other voters in the store's member table.
@@ -82,7 +82,7 @@ class Seen(NamedTuple):
 
     @property
     def serves(self) -> bool:
-        """The store is as far as the log was when the member began to serve."""
+        """Whether the store has reached the index that the log had when the member began to serve."""
         applied, goal = self.applied, self.serves_from
         return applied is not None and goal is not None and applied >= goal
 
@@ -110,7 +110,7 @@ class RepairPolicy:
         """Continue the repairs in ``ledger``; ``has_others`` is the configuration's guess until the store tells."""
         self.ledger = ledger
         self.has_others = has_others or had_others
-        #: There were other voters when the store was last as far as the log.
+        #: There were other voters when the store had last caught up with the log.
         self.had_others = had_others
         #: Damage whose files have not been moved yet.
         self._pending: list[Found] = []
@@ -121,15 +121,15 @@ class RepairPolicy:
     # --- events ---------------------------------------------------------------------------------
 
     def found(self, found: Found, now: float, finder: ActorRole = ActorRole.SUPERVISOR) -> bool:
-        """Take a report; return whether it is news."""
+        """Record a report of damage; return whether it is new."""
         damage = found.damage
-        # It cannot open the store before the log's directory is repaired.
+        # Apply cannot open the store until the log's directory is repaired.
         self._has_asked_store |= damage.part is Part.LOG and finder is ActorRole.APPLY
         if any(each.damage.part is damage.part for each in self._pending if not damage.file):
             return False
         if found in self._pending or self.ledger.gave_up:
             return False
-        # Checkpoints that a rebuild passes over belong to the same accident.
+        # Damaged checkpoints that a rebuild skips count as part of the same incident.
         counts = found.is_certain and not (damage.part is Part.CHECKPOINT and self.part)
         if counts and self._count(now) >= REPAIRS_MAX:
             self.ledger.gave_up = f"{damage.part}: {damage.reason}"
@@ -139,7 +139,7 @@ class RepairPolicy:
         return True
 
     def suspicion(self, role: ActorRole, exit_code: int, now: float, *, hung: bool) -> Found | None:
-        """Return what the death of an actor says about the store; ``hung``: it was killed for that."""
+        """Return whether an actor's death makes the store suspect. ``hung`` means that it was killed for hanging."""
         if role not in _READERS or (role, -exit_code) == (ActorRole.GATEWAY, signal.SIGABRT):
             # A native client can make libzmq abort, and must not cost the member its store each time.
             return None
@@ -233,7 +233,7 @@ class RepairPolicy:
         return next((each for each in (Part.LOG, Part.STORE) if self.is_open(each)), None)
 
     def suspects_pages(self, found: Found, now: float) -> bool:
-        """Return whether checkpoints of pages may have brought this damage of the store back: nothing verified them."""
+        """Return whether page checkpoints, which were never verified, may have brought this store damage back."""
         repairs = [each for each in self.ledger.repairs if each.part is Part.STORE]
         is_repeated = sum(self._weighs(each, now) for each in repairs) > 1
         return is_repeated and found.is_certain and self.has_others

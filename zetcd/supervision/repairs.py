@@ -1,6 +1,6 @@
-"""Does what `RepairPolicy` decides: moves files, keeps its ledger, and says what happens.
+"""Carries out the decisions of `RepairPolicy`: moves files, stores the ledger, and logs each step.
 
-The ledger is ``<data-dir>/damaged/repairs.json``. Who removes it makes the member forget its repairs.
+The ledger is ``<data-dir>/damaged/repairs.json``. Deleting it makes the member forget its repairs.
 """
 
 from __future__ import annotations
@@ -41,7 +41,7 @@ from zetcd.telemetry import log as telemetry
 
 _FILES: Final = OSFileSystem()
 _WAY_OUT: Final = 'See "Damaged data" in `zetcd manual troubleshooting`'
-#: An empty file beside the log of a member that is not the only voter. Without log and store nothing else tells.
+#: An empty file in the log's directory that shows that there are other voters, even if log and store are lost.
 _OTHERS_NAME: Final = "other-voters"
 _STORE_FILES: Final = (TABLES_NAME, "lock.mdb")
 _STORE_CHECK_SECONDS: Final = 1.0
@@ -49,7 +49,7 @@ _CLEANUP_SECONDS: Final = 60.0
 
 
 def seen_of(apply: Mapping[str, str], raft: Mapping[str, str], view: ClusterView | None) -> Seen:
-    """Return what follows from the facts of the living apply and raft, and from that raft's view."""
+    """Build a `Seen` from the facts of the running apply and raft actors, and from raft's view."""
     has_store = "other_voters" in apply
     return Seen(
         int(apply["applied"]) if has_store else None,
@@ -149,7 +149,7 @@ class Repairs:
     # --- files ----------------------------------------------------------------------------------
 
     def _check_store_files(self) -> None:
-        """Notice a removal, which no reader does. A defragmentation exchanges the directory, so look twice."""
+        """Detect deleted store files, which no reader notices. Check twice: defragmentation swaps the directory."""
         directory = Path(self._config.store_dir())
         missing = [name for name in _STORE_FILES if not (directory / name).exists()]
         if missing and self._was_store_missing:
@@ -187,7 +187,7 @@ class Repairs:
 
     def _set_store_aside(self, found: Found, target: str) -> None:
         config, suspect_from = self._config, found.damage.suspect_from
-        # Again: an apply that was starting may have vouched for it since the report.
+        # Distrust the store again, because a starting apply may have marked it as trusted since the report.
         distrust_store(config)
         if suspect_from is not None:
             self._move(config.snapshot_dir(), self._checkpoints(suspect_from), target)
@@ -200,7 +200,7 @@ class Repairs:
             if (has_others or not found.is_certain) and not has_room_beside(Path(target)):
                 shutil.rmtree(target)
         if self.policy.suspects_pages(found, time.time()):
-            # They are kept whatever the room: it is not known yet that another member has better ones.
+            # Keep them even if space is short, because it is not yet known whether another member has better ones.
             self._move(config.snapshot_dir(), self._checkpoints_of_pages(), target)
 
     def _keep_store(self, target: str) -> None:
@@ -214,7 +214,7 @@ class Repairs:
         self._move(self._config.disk_store_dir(), [TABLES_NAME], target)
 
     def _move(self, directory: str, names: list[str], target: str) -> None:
-        """Set files aside that may be gone; remove those that cannot be moved, as on another disk."""
+        """Set files aside if they exist. Delete those that cannot be moved, for example across disks."""
         for name in names:
             if not Path(directory, name).exists():
                 continue

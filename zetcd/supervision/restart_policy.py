@@ -12,7 +12,7 @@ How it works
            └──────── died ───────── KILLED ◄──────────────────┘ group has died
 
 Busy is not dead
-    An actor that does not report is not stuck for that alone. The supervisor asks the kernel what its thread does
+    An actor that does not report is not necessarily stuck. The supervisor asks the kernel what its thread does
     (`Activity`). One that computes, or waits for a core, makes progress. One that sleeps or is stopped does not, and is
     replaced. So is one that computes for minutes without a report. Long tasks run in slices, so that is a defect.
     An actor that waits for a disk is never killed: it could not die before the disk answers, its successor would wait
@@ -33,8 +33,8 @@ Invariants
     - A death is counted once, against the group of the actor that died by itself.
     - After a stop has been decided, nothing is started or killed any more.
 
-Must never count the silence of the supervisor itself (stopped, suspended, starved of CPU) as the
-silence of its actors.
+The policy must never mistake a pause of the supervisor itself (stopped, suspended, starved of CPU) for the silence
+of its actors.
 """
 
 from __future__ import annotations
@@ -78,7 +78,7 @@ _WITHOUT_WRITES: Final = EXPOSED - {ActorRole.SNAPSHOT}
 #: member, however often it happens.
 _CAUSED_BY_FLOOD: Final = frozenset({(ActorRole.GATEWAY, -6), (ActorRole.RAFT, -6)})
 
-#: Exit codes after which a restart could only make it worse, or the same again.
+#: Exit codes after which a restart would only repeat the failure, or make it worse.
 FATAL_EXIT_CODES: Final = frozenset(
     {
         ExitCode.USAGE,
@@ -93,7 +93,7 @@ FATAL_EXIT_CODES: Final = frozenset(
 
 #: A longer gap between two readings of the clock means that the supervisor itself did not run.
 OWN_PAUSE_SECONDS_MIN: Final = 1.5
-#: The pause before a restart has long reached its limit by then.
+#: Limit on the doublings of the restart delay, which reaches its maximum long before that.
 _DOUBLINGS_MAX: Final = 32
 
 _WAY_OUT: Final = (
@@ -106,11 +106,11 @@ _WAY_OUT: Final = (
 class Phase(IntEnum):
     """The stage of an actor's lifecycle."""
 
-    #: No process; to be started when the pause of its group is over.
+    #: The actor has no process, and starts when its group's restart delay is over.
     WAITING = 0
-    #: Forked, has not reported yet.
+    #: The actor was forked, but has not reported yet.
     STARTING = 1
-    #: Has reported.
+    #: The actor has reported.
     RUNNING = 2
     #: The actor is being killed; its death is expected but not yet reported.
     KILLED = 3
@@ -126,11 +126,11 @@ class Stop(NamedTuple):
 class Actions(NamedTuple):
     """What the supervisor has to do, in this order; each sorted."""
 
-    #: Died: tell the other actors.
+    #: Actors that have died, and about which the other actors must be told.
     gone: tuple[ActorKey, ...] = ()
-    #: Send SIGKILL.
+    #: Actors to kill with SIGKILL.
     kill: tuple[ActorKey, ...] = ()
-    #: Fork.
+    #: Actors to fork.
     start: tuple[ActorKey, ...] = ()
     #: The member stops; nothing else is in this set of actions but ``gone``.
     stop: Stop | None = None
@@ -141,11 +141,11 @@ class _Actor:
     """One actor as the policy sees it."""
 
     phase: Phase = Phase.WAITING
-    #: Seconds at which it was last heard of: forked, or reported.
+    #: When the actor was forked or last reported, in seconds.
     heard_at: float = 0.0
-    #: When the kernel last showed that it works, although it did not report.
+    #: When the kernel last showed the actor working, although it did not report.
     active_at: float = 0.0
-    #: What the kernel said first and last since its last report; None = it was not asked.
+    #: The first and the latest activity seen since the actor's last report; None if the kernel was not asked.
     first_seen: Activity | None = None
     last_seen: Activity | None = None
     #: Why it is being killed.
@@ -153,7 +153,7 @@ class _Actor:
     is_ready: bool = False
     #: Times it has been started, minus one.
     restarts: int = -1
-    #: How many of those it had asked for, or a repair had.
+    #: The restarts that the actor itself or a repair requested.
     planned_restarts: int = 0
     #: The actor is being killed because it computes endlessly, or sleeps where it must not.
     has_hung: bool = False
@@ -170,9 +170,9 @@ class _Actor:
 class _Group:
     """Actors that restart together."""
 
-    #: Sorted.
+    #: The group's actors, sorted.
     members: tuple[ActorKey, ...]
-    #: Seconds of the deaths within the window, oldest first.
+    #: Times of the deaths within the window, oldest first.
     deaths: deque[float] = field(default_factory=deque)
     #: The deaths that count towards stopping the member.
     counted: deque[float] = field(default_factory=deque)
@@ -233,7 +233,7 @@ class RestartPolicy:
             code = ExitCode(exit_code)
             self._decide_stop(code, f"{_name(key)} ended with {code.name} ({exit_code})")
         elif exit_code == ExitCode.RESTORE:
-            # No failure: it starts again from a checkpoint.
+            # This is not a failure: the actor restarts from a checkpoint.
             self._group_of[key].start_at = now
             actor.planned_restarts += phase is not Phase.KILLED
         elif (key[0], exit_code) in _CAUSED_BY_FLOOD:
@@ -263,7 +263,7 @@ class RestartPolicy:
             actor.active_at = now
 
     def progressed(self, key: ActorKey) -> None:
-        """Note that a silent actor is in no endless loop: its processor time counts from now."""
+        """Record that a silent actor is making progress, so that its CPU time is counted from now."""
         actor = self._actors[key]
         actor.first_seen = actor.last_seen
 
@@ -391,7 +391,7 @@ class RestartPolicy:
         )
 
     def _restart_later(self, key: ActorKey, now: float) -> None:
-        """Plan the restart of a group, and kill what still runs of it."""
+        """Schedule the restart of a group, and kill its remaining actors."""
         group, config = self._group_of[key], self._config
         count = min(_note(group.deaths, now, config.restart_window_seconds), _DOUBLINGS_MAX)
         pause = config.restart_pause_seconds * 2 ** (count - 1)

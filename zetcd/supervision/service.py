@@ -22,7 +22,7 @@ def service_of(
         return Service(unit=unit.removesuffix(".service") or "zetcd")
     home = Path(config.data_dir).absolute().parent
     with suppress(OSError):
-        # As `zetcd local` lays its nodes out, also for one that was started again by hand.
+        # Recognise the directory layout of `zetcd local`, even if the node was restarted by hand.
         if (
             home.name == config.name
             and str(home).isprintable()

@@ -31,8 +31,8 @@ _STAGES: Final = (
     (ActorRole.WAL,),
     (ActorRole.PEER_TLS, ActorRole.PASSWORD, ActorRole.AUDIT),
 )
-#: Part of the drain time that has passed when the stage, finished or not, gives way to the next.
-#: Gateways have the most: a write that they give up has an unknown outcome.
+#: The fraction of the drain time at which each stage gives way to the next, finished or not. Gateways get the most
+#: time, because a write that they abandon has an unknown outcome.
 _STAGE_ENDS: Final = (0.5, 0.75, 0.85, 0.95, 0.95)
 
 
@@ -40,7 +40,7 @@ class ShutdownRequest(NamedTuple):
     """An actor to be asked to stop."""
 
     actor: ActorKey
-    #: Seconds it has.
+    #: Seconds that the actor has to stop.
     drain_seconds: float
 
 
@@ -75,7 +75,7 @@ class ShutdownPlan:
         return self._kill_at() if self._asked == len(_STAGES) else self._stage_end()
 
     def to_kill(self, now: float) -> tuple[ActorKey, ...]:
-        """Return what still runs although its time is over."""
+        """Return the actors that are still running after the drain time."""
         return tuple(self._running) if now >= self._kill_at() else ()
 
     def is_done(self) -> bool:

@@ -25,12 +25,12 @@ _CREDENTIALS: Final = struct.Struct("iII")
 
 
 class NodeReply(NamedTuple):
-    """What came of asking one node."""
+    """The result of querying one node."""
 
     name: str
-    #: None: it does not answer.
+    #: The node's status; None if it did not answer.
     status: NodeStatus | None
-    #: Why not.
+    #: Why the node did not answer.
     reason: str = ""
 
 

@@ -18,7 +18,7 @@ from zetcd.messages.top import GatewayTraffic, MemberTraffic, TopAnswer, Traffic
 from zetcd.runtime.mailbox import Address
 from zetcd.version import minor_of
 
-#: The console asks every 5 s.
+#: How long traffic stays wanted after a request. The console polls every 5 s.
 _WANTED_SECONDS: Final = 12.0
 #: Gateways are asked this often, and their answers are used for this time.
 _ROUND_SECONDS: Final = 2.0
@@ -27,7 +27,7 @@ _FRESH_SECONDS: Final = 6.0
 _PATIENCE_SECONDS: Final = 4.0
 #: Reports of other members are no older than this while raft sends its views.
 _VIEW_SECONDS: Final = 3.0
-#: Flows of a member, and of each gateway at least.
+#: Maximum number of flows for a member, and the minimum share of each gateway.
 _FLOWS_MAX: Final = 256
 _GATEWAY_FLOWS_MIN: Final = 16
 _FIRST_RELEASE: Final = (0, 4)
@@ -38,7 +38,7 @@ class NodeTraffic:
     """What a supervisor keeps for ``top``."""
 
     def __init__(self, name: str, gateways: Sequence[Address]) -> None:
-        """Start without anybody who wants to know."""
+        """Start without any pending request."""
         self._name = name
         self._gateways = gateways
         self._query = TrafficQuery(max(_GATEWAY_FLOWS_MIN, _FLOWS_MAX // max(1, len(gateways))))
