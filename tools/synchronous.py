@@ -12,7 +12,7 @@ from pathlib import Path
 
 CLIENT = Path(__file__).parents[1] / "zetcd" / "client"
 #: Each is made from the file with ``async_`` before its name.
-MADE = ("base", "calls", "users", "watch")
+MADE = ("base", "calls", "users", "watch", "cache", "registration", "update")
 
 _RULES = (
     (r"^# ruff: noqa: ASYNC109.*\n\n", ""),

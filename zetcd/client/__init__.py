@@ -40,9 +40,13 @@ Files
     curve                   keys of encrypted native endpoints   fence           writes without an answer
     claims                  what a lease holds and cleans up     responses       decoders
     log                     the logger ``zetcd.client``           connection      states and pauses
+    waiters                 threads that share a client          arguments       types, text as UTF-8
+    cache, registration     recipes that run in the background   update          compare-and-swap
+    background              their thread; `async_background`     forks           what a child inherits
 
-    `base`, `calls`, `users` and `watch` are made from `async_base`, `async_calls`, `async_users` and
-    `async_watch`. ``python -m tools`` writes them again after a change.
+    `base`, `calls`, `users`, `watch`, `cache`, `registration` and `update` are made from `async_base`, `async_calls`,
+    `async_users`, `async_watch`, `async_cache`, `async_registration` and `async_update`.
+    ``python -m tools`` writes them again after a change.
 
 Worked example
     >>> from zetcd.client import Client, get, put, value
@@ -63,7 +67,7 @@ Recipes
     create revision is the fencing token: pass it to whatever the lock protects.
 
 Not implemented
-    REDIRECT frames are ignored. A watch on a learner is refused, and not moved to another member.
+    REDIRECT frames are ignored.
 """
 
 from __future__ import annotations
@@ -78,9 +82,13 @@ from zetcd.client.txn import create_revision, lease, mod_revision, value, versio
 from zetcd.client.watch_stream import WatchCompacted
 
 if TYPE_CHECKING:
+    from zetcd.client.async_cache import AsyncPrefixCache
     from zetcd.client.async_client import AsyncClient, AsyncTxn, AsyncWatch
     from zetcd.client.async_lock import AsyncElection, AsyncLeaseSession, AsyncLock
+    from zetcd.client.async_registration import AsyncRegistration
+    from zetcd.client.cache import PrefixCache
     from zetcd.client.lock import Election, LeaseSession, Lock
+    from zetcd.client.registration import Registration
 
 #: Loaded when first used: asyncio alone doubles the time a short command takes to start.
 _LAZY = {
@@ -93,6 +101,10 @@ _LAZY = {
     "Election": "zetcd.client.lock",
     "LeaseSession": "zetcd.client.lock",
     "Lock": "zetcd.client.lock",
+    "PrefixCache": "zetcd.client.cache",
+    "AsyncPrefixCache": "zetcd.client.async_cache",
+    "Registration": "zetcd.client.registration",
+    "AsyncRegistration": "zetcd.client.async_registration",
 }
 
 
@@ -112,6 +124,8 @@ __all__ = [
     "AsyncElection",
     "AsyncLeaseSession",
     "AsyncLock",
+    "AsyncPrefixCache",
+    "AsyncRegistration",
     "AsyncTxn",
     "AsyncWatch",
     "Client",
@@ -119,6 +133,8 @@ __all__ = [
     "Election",
     "LeaseSession",
     "Lock",
+    "PrefixCache",
+    "Registration",
     "ResponseLost",
     "Txn",
     "Watch",

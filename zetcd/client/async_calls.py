@@ -5,10 +5,12 @@
 from __future__ import annotations
 
 import time
-from collections.abc import AsyncIterator, Callable, Sequence
+from collections.abc import AsyncIterator, Callable, Iterable, Sequence
 from typing import TYPE_CHECKING, Unpack, overload
 
+from zetcd.client.arguments import wrong_type
 from zetcd.client.async_base import AsyncClientBase
+from zetcd.client.async_update import compare_and_swap
 from zetcd.client.async_users import AsyncUserCalls
 from zetcd.client.async_watch import AsyncWatch, AsyncWatchCalls
 from zetcd.client.options import RENEW_RETRY_SECONDS, RENEW_SHARE
@@ -17,13 +19,16 @@ from zetcd.client.requests import (
     PutOptions,
     RangeOptions,
     WatchOptions,
+    delete,
+    get,
     prefix_range,
+    put,
     put_ttl,
     watch_request,
 )
 from zetcd.client.snapshot import saving
 from zetcd.client.txn import Conditions
-from zetcd.errors import LeaseNotFound, ZetcdError
+from zetcd.errors import InvalidArgument, LeaseNotFound, ZetcdError
 from zetcd.messages.cluster import (
     AlarmAction,
     AlarmMember,
@@ -55,12 +60,9 @@ from zetcd.messages.cluster import (
 from zetcd.messages.kv import (
     CompactionRequest,
     CompactionResponse,
-    DeleteRangeRequest,
     DeleteRangeResponse,
-    PutRequest,
     PutResponse,
     PutTTLResponse,
-    RangeRequest,
     RangeResponse,
     TxnResponse,
 )
@@ -79,6 +81,8 @@ from zetcd.messages.lease import (
 from zetcd.scalars import LeaseID, NodeID, Revision
 
 if TYPE_CHECKING:
+    from zetcd.client.async_cache import AsyncPrefixCache
+    from zetcd.client.async_registration import AsyncRegistration
     from zetcd.health import Verdict
 
 
@@ -90,8 +94,8 @@ class AsyncCalls(AsyncWatchCalls, AsyncUserCalls):
     @overload
     async def put(
         self,
-        key: bytes,
-        value: bytes = b"",
+        key: bytes | str,
+        value: bytes | str = b"",
         *,
         ttl: int,
         timeout: float | None = None,
@@ -101,8 +105,8 @@ class AsyncCalls(AsyncWatchCalls, AsyncUserCalls):
     @overload
     async def put(
         self,
-        key: bytes,
-        value: bytes = b"",
+        key: bytes | str,
+        value: bytes | str = b"",
         *,
         ttl: None = None,
         timeout: float | None = None,
@@ -111,8 +115,8 @@ class AsyncCalls(AsyncWatchCalls, AsyncUserCalls):
 
     async def put(
         self,
-        key: bytes,
-        value: bytes = b"",
+        key: bytes | str,
+        value: bytes | str = b"",
         *,
         ttl: int | None = None,
         timeout: float | None = None,
@@ -125,25 +129,25 @@ class AsyncCalls(AsyncWatchCalls, AsyncUserCalls):
         """
         if ttl is not None:
             return await self.call(put_ttl(key, value, ttl, **options), PutTTLResponse, timeout)
-        return await self.call(PutRequest(key, value, **options), PutResponse, timeout)
+        return await self.call(put(key, value, **options), PutResponse, timeout)
 
     async def get(
-        self, key: bytes, *, timeout: float | None = None, **options: Unpack[RangeOptions]
+        self, key: bytes | str, *, timeout: float | None = None, **options: Unpack[RangeOptions]
     ) -> RangeResponse:
         """Read one key, or a range if ``range_end`` is given."""
-        return await self.call(RangeRequest(key, **options), RangeResponse, timeout)
+        return await self.call(get(key, **options), RangeResponse, timeout)
 
     async def get_prefix(
-        self, prefix: bytes, *, timeout: float | None = None, **options: Unpack[RangeOptions]
+        self, prefix: bytes | str, *, timeout: float | None = None, **options: Unpack[RangeOptions]
     ) -> RangeResponse:
         """Read every key that begins with ``prefix``; the empty one means all."""
         key, options["range_end"] = prefix_range(prefix)
-        return await self.call(RangeRequest(key, **options), RangeResponse, timeout)
+        return await self.call(get(key, **options), RangeResponse, timeout)
 
     async def range(
         self,
-        key: bytes,
-        range_end: bytes,
+        key: bytes | str,
+        range_end: bytes | str,
         /,
         *,
         timeout: float | None = None,
@@ -151,20 +155,20 @@ class AsyncCalls(AsyncWatchCalls, AsyncUserCalls):
     ) -> RangeResponse:
         """Read the keys in [``key``, ``range_end``)."""
         options["range_end"] = range_end
-        return await self.call(RangeRequest(key, **options), RangeResponse, timeout)
+        return await self.call(get(key, **options), RangeResponse, timeout)
 
     async def delete(
-        self, key: bytes, *, timeout: float | None = None, **options: Unpack[DeleteOptions]
+        self, key: bytes | str, *, timeout: float | None = None, **options: Unpack[DeleteOptions]
     ) -> DeleteRangeResponse:
         """Delete one key, or a range if ``range_end`` is given."""
-        return await self.call(DeleteRangeRequest(key, **options), DeleteRangeResponse, timeout)
+        return await self.call(delete(key, **options), DeleteRangeResponse, timeout)
 
     async def delete_prefix(
-        self, prefix: bytes, *, timeout: float | None = None, **options: Unpack[DeleteOptions]
+        self, prefix: bytes | str, *, timeout: float | None = None, **options: Unpack[DeleteOptions]
     ) -> DeleteRangeResponse:
         """Delete every key that begins with ``prefix``; the empty one means all."""
         key, options["range_end"] = prefix_range(prefix)
-        return await self.call(DeleteRangeRequest(key, **options), DeleteRangeResponse, timeout)
+        return await self.call(delete(key, **options), DeleteRangeResponse, timeout)
 
     def txn(self) -> AsyncTxn:
         """Begin to write a transaction: ``await client.txn().when(...).then(...).commit()``."""
@@ -220,7 +224,10 @@ class AsyncCalls(AsyncWatchCalls, AsyncUserCalls):
             begun = time.monotonic()
             try:
                 response = await self.keep_alive_once(lease_id)
+            except InvalidArgument:
+                raise
             except ZetcdError as error:
+                self._check_open()
                 if isinstance(error, LeaseNotFound) or time.monotonic() >= expiry:
                     raise LeaseNotFound from error
                 await self.wait(RENEW_RETRY_SECONDS)
@@ -320,7 +327,7 @@ class AsyncCalls(AsyncWatchCalls, AsyncUserCalls):
             TooManyLearners: there is a learner already (``max-learners``).
             MemberNotEnoughStarted, Unhealthy: the quorum would be in danger.
         """
-        request = MemberAddRequest(tuple(peer_urls), is_learner)
+        request = MemberAddRequest(_urls(peer_urls), is_learner)
         return await self.call(request, MemberAddResponse, timeout)
 
     async def member_remove(
@@ -343,7 +350,7 @@ class AsyncCalls(AsyncWatchCalls, AsyncUserCalls):
             MemberNotFound: there is none with this id.
             PeerURLExist: a URL is another member's.
         """
-        request = MemberUpdateRequest(member_id, tuple(peer_urls))
+        request = MemberUpdateRequest(member_id, _urls(peer_urls))
         return await self.call(request, MemberUpdateResponse, timeout)
 
     async def member_promote(
@@ -371,17 +378,72 @@ class AsyncCalls(AsyncWatchCalls, AsyncUserCalls):
     # --- watches ----------------------------------------------------------------------------------
 
     async def watch(
-        self, key: bytes, *, timeout: float | None = None, **options: Unpack[WatchOptions]
+        self, key: bytes | str, *, timeout: float | None = None, **options: Unpack[WatchOptions]
     ) -> AsyncWatch:
         """Watch one key, or a range if ``range_end`` is given; returns once the watch exists."""
         return await self.open_watch(watch_request(key, **options), timeout)
 
     async def watch_prefix(
-        self, prefix: bytes, *, timeout: float | None = None, **options: Unpack[WatchOptions]
+        self, prefix: bytes | str, *, timeout: float | None = None, **options: Unpack[WatchOptions]
     ) -> AsyncWatch:
         """Watch every key that begins with ``prefix``; the empty one means all."""
         key, options["range_end"] = prefix_range(prefix)
         return await self.open_watch(watch_request(key, **options), timeout)
+
+    # --- recipes ----------------------------------------------------------------------------------
+
+    async def update(
+        self,
+        key: bytes | str,
+        function: Callable[[bytes | None], bytes | str],
+        *,
+        timeout: float | None = None,
+    ) -> bytes:
+        """Replace a value with ``function(value)`` atomically, and return the new value.
+
+        The function gets None if the key does not exist, and is called again after a conflict.
+        The key keeps its lease.
+
+        Raises:
+            UnknownOutcome: the last result was written once or not at all.
+            ZetcdError: nothing was written.
+        """
+        return await compare_and_swap(self, key, function, self._deadline(timeout))
+
+    async def cache_prefix(
+        self, prefix: bytes | str, *, timeout: float | None = None
+    ) -> AsyncPrefixCache:
+        """Return a local copy of a prefix that keeps itself current; ``timeout`` is for each request."""
+        from zetcd.client.async_cache import AsyncPrefixCache  # noqa: PLC0415 - costs time to load
+
+        return await AsyncPrefixCache(self, prefix, timeout)._open()
+
+    async def register(
+        self,
+        key: bytes | str,
+        value: bytes | str = b"",
+        *,
+        ttl: int = 10,
+        on_lost: Callable[[], object] | None = None,
+        on_restored: Callable[[], object] | None = None,
+        timeout: float | None = None,
+    ) -> AsyncRegistration:
+        """Write a key that expires ``ttl`` seconds after this process has ended, and that returns if it is lost.
+
+        The callbacks run in the background, and renewals wait for them. ``timeout`` is for each request.
+        """
+        from zetcd.client.async_registration import AsyncRegistration  # noqa: PLC0415 - as above
+
+        registration = AsyncRegistration(
+            self, key, value, ttl=ttl, on_lost=on_lost, on_restored=on_restored
+        )
+        return await registration._open(timeout)
+
+
+def _urls(peer_urls: object) -> tuple[str, ...]:
+    if isinstance(peer_urls, str) or not isinstance(peer_urls, Iterable):
+        raise wrong_type("peer_urls", peer_urls, "a list of URLs")
+    return tuple(peer_urls)
 
 
 class AsyncTxn(Conditions):

@@ -30,15 +30,17 @@ from zetcd.errors import Canceled
 class AsyncClient(AsyncCalls):
     """An asyncio client; any number of tasks may use it at once."""
 
-    _loop: asyncio.AbstractEventLoop | None = None
-    #: File descriptors being watched, and the turn and the timer that are planned.
-    _descriptors: tuple[int, ...] = ()
-    _is_turn_planned = False
-    _timer: asyncio.TimerHandle | None = None
-    _timer_at = float("inf")
+    def _prepare_waiting(self) -> None:
+        self._loop: asyncio.AbstractEventLoop | None = None
+        #: File descriptors being watched, and the turn and the timer that are planned.
+        self._descriptors: tuple[int, ...] = ()
+        self._is_turn_planned = False
+        self._timer: asyncio.TimerHandle | None = None
+        self._timer_at = float("inf")
 
     def close(self) -> None:
         """Say goodbye and close the sockets; calls and watches still waited for are canceled."""
+        self._notice_fork()
         if self._session.state is SessionState.CLOSED:
             return
         self._unwatch()
@@ -52,10 +54,10 @@ class AsyncClient(AsyncCalls):
 
     async def call_any(self, request: Request, timeout: float | None = None) -> Response:
         """Send a request, return its response."""
-        if self.is_closed:
-            raise Canceled("the client was closed")
+        self._notice_fork()
+        self._check_open()
+        call = Call(request, self._deadline(timeout))
         now = self._now()
-        call = Call(request, now + (self._options.timeout if timeout is None else timeout))
         loop = self._loop
         assert loop is not None
         call.waiter = future = loop.create_future()
@@ -72,7 +74,10 @@ class AsyncClient(AsyncCalls):
         """Let time pass; other tasks continue."""
         await asyncio.sleep(seconds)
 
-    async def _wait_news(self, stream: WatchStream, until: float) -> None:
+    async def _wait_news(
+        self, stream: WatchStream, until: float, *, is_opening: bool = False
+    ) -> None:
+        self._check_open()
         loop = asyncio.get_running_loop()
         stream.waiter = waiter = loop.create_future()
         timer = None
@@ -130,6 +135,8 @@ class AsyncClient(AsyncCalls):
     def _flush(self) -> None:
         """Do what the session asks for."""
         session, transport = self._session, self._transport
+        if session.state is SessionState.CLOSED:
+            return
         connection = session.connection
         if (connection.number if connection is not None else 0) != transport.number:
             self._reconnect()

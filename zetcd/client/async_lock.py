@@ -13,6 +13,7 @@ from collections.abc import AsyncIterator, Awaitable, Callable
 from typing import Self
 
 from zetcd.client import recipe
+from zetcd.client.arguments import as_bytes
 from zetcd.client.async_client import AsyncClient
 from zetcd.client.claims import CLEAN_UP_SECONDS, Claim, Claims, Holding, LeaseClock
 from zetcd.client.log import logger
@@ -82,7 +83,7 @@ class AsyncLeaseSession:
 
     async def close(self) -> None:
         """Revoke the lease, which deletes its keys."""
-        if self._is_closed:
+        if self._is_closed or self._clock.owner.is_parent:
             return
         self._clock.give_up()
         await self.orphan()
@@ -95,6 +96,8 @@ class AsyncLeaseSession:
 
     async def orphan(self) -> None:
         """Stop renewing; the lease lives on until its TTL is over."""
+        if self._clock.owner.is_parent:
+            return
         self._is_closed = True
         tasks = [each for each in (self._task, self._cleaner) if each is not None]
         for task in tasks:
@@ -147,9 +150,9 @@ async def _tried(clean_up: Awaitable[None], claim: Claim[asyncio.Lock]) -> None:
 class _AsyncContender(Holding[asyncio.Lock]):
     """Acquires and releases one name; the base of lock and election."""
 
-    def __init__(self, session: AsyncLeaseSession, name: bytes) -> None:
+    def __init__(self, session: AsyncLeaseSession, name: bytes | str) -> None:
         """Contend for ``name`` with the lease of ``session``."""
-        super().__init__(Contender(name, session.lease_id), session._clock)
+        super().__init__(Contender(as_bytes("name", name), session.lease_id), session._clock)
         self._session = session
 
     async def _acquire(self, value: bytes, *, waits: bool) -> bool:
@@ -199,6 +202,8 @@ class _AsyncContender(Holding[asyncio.Lock]):
             self._session._end(claim)
 
     async def _release(self) -> None:
+        if self._clock.owner.is_parent:
+            return
         claim, own = self._claim, self._own
         self._claim = None
         if claim is not None:
@@ -240,20 +245,22 @@ class AsyncLock(_AsyncContender):
 class AsyncElection(_AsyncContender):
     """One leader among those who campaign for a name."""
 
-    async def campaign(self, value: bytes) -> None:
+    async def campaign(self, value: bytes | str) -> None:
         """Wait until this candidate leads; ``value`` is what it says to others.
 
         Raises:
             SessionExpired: the lease expired while waiting.
         """
-        await self._acquire(value, waits=True)
+        await self._acquire(as_bytes("value", value), waits=True)
 
-    async def proclaim(self, value: bytes) -> None:
+    async def proclaim(self, value: bytes | str) -> None:
         """Say something else without a new election.
 
         Raises:
             ElectionNotLeader: it does not lead.
         """
+        self._clock.check_process()
+        value = as_bytes("value", value)
         own = Ownership(self.key, self.fencing_token or -1)
         await self._session._client.run(recipe.proclaim(own, value, self._session.lease_id))
 
@@ -274,9 +281,9 @@ class AsyncElection(_AsyncContender):
         return observe(self._session._client, self._name)
 
 
-async def observe(client: AsyncClient, name: bytes) -> AsyncIterator[KeyValue]:
+async def observe(client: AsyncClient, name: bytes | str) -> AsyncIterator[KeyValue]:
     """Iterate over the leader's key of an election in which this client takes no part."""
-    async for step in client.observe(recipe.observe(name)):
+    async for step in client.observe(recipe.observe(as_bytes("name", name))):
         yield step.kv
 
 

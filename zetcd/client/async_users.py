@@ -4,6 +4,7 @@
 
 from __future__ import annotations
 
+from zetcd.client.arguments import as_bytes
 from zetcd.client.async_base import AsyncClientBase
 from zetcd.messages.auth import (
     AuthDisableRequest,
@@ -75,7 +76,7 @@ class AsyncUserCalls(AsyncClientBase):
         """
         request = AuthenticateRequest(name, password)
         response = await self.call(request, AuthenticateResponse, timeout)
-        self._session.adopt(name, password, response.token)
+        self._adopt(name, password, response.token)
         return response
 
     async def user_add(
@@ -179,8 +180,8 @@ class AsyncUserCalls(AsyncClientBase):
         self,
         role: str,
         kind: PermissionType,
-        key: bytes,
-        range_end: bytes = b"",
+        key: bytes | str,
+        range_end: bytes | str = b"",
         *,
         timeout: float | None = None,
     ) -> RoleGrantPermissionResponse:
@@ -189,17 +190,24 @@ class AsyncUserCalls(AsyncClientBase):
         Raises:
             RoleNotFound: there is none of this name.
         """
+        key, range_end = as_bytes("key", key), as_bytes("range_end", range_end)
         request = RoleGrantPermissionRequest(role, Permission(kind, key, range_end))
         return await self.call(request, RoleGrantPermissionResponse, timeout)
 
     async def role_revoke_permission(
-        self, role: str, key: bytes, range_end: bytes = b"", *, timeout: float | None = None
+        self,
+        role: str,
+        key: bytes | str,
+        range_end: bytes | str = b"",
+        *,
+        timeout: float | None = None,
     ) -> RoleRevokePermissionResponse:
         """Take the permission for exactly this range from a role.
 
         Raises:
             PermissionNotGranted: the role has none.
         """
+        key, range_end = as_bytes("key", key), as_bytes("range_end", range_end)
         return await self.call(
             RoleRevokePermissionRequest(role, key, range_end), RoleRevokePermissionResponse, timeout
         )

@@ -8,18 +8,24 @@ How a client waits is said by `Client`.
 from __future__ import annotations
 
 import random
+import threading
+import time
 from abc import ABC, abstractmethod
-from collections.abc import Iterable
+from collections.abc import Callable, Iterable
+from dataclasses import replace
 from typing import TYPE_CHECKING, Self, TypeVar
 from weakref import WeakValueDictionary
 
+from zetcd.client.arguments import as_seconds
 from zetcd.client.call import wrong_answer
 from zetcd.client.connection import SessionState
+from zetcd.client.forks import Owner
 from zetcd.client.options import ClientOptions, merged
 from zetcd.client.requests import Request, Response
 from zetcd.client.session import ClientSession
-from zetcd.client.transport import close_when_collected, transport_for
+from zetcd.client.transport import Link, close_when_collected, transport_for
 from zetcd.client.watch_stream import WatchStream
+from zetcd.errors import Canceled
 from zetcd.scalars import LeaseID, NodeID
 
 if TYPE_CHECKING:
@@ -57,8 +63,18 @@ class ClientBase(ABC):
         self._options = merged(
             options, endpoints, timeout, user=user, password=password, token=token
         )
-        self._session = ClientSession(self._options, random.Random())  # noqa: S311 - jitter
-        self._transport = transport_for(self._options, self._session.frames_owed)
+        #: The options with the user of the last `authenticate`; for further connections on this client's behalf.
+        self._login_options = self._options
+        self._owner = Owner()
+        self._prepare(transport_for)
+
+    def _prepare(self, make_transport: Callable[[ClientOptions, Callable[[], int]], Link]) -> None:
+        """Make everything that belongs to one process."""
+        # Reentrant, because a signal handler or a finalizer may use the client.
+        self._mutex = threading.RLock()
+        self._session = ClientSession(self._login_options, random.Random())  # noqa: S311 - jitter
+        self._transport = make_transport(self._login_options, self._session.frames_owed)
+        self._prepare_waiting()
         close_when_collected(self, self._transport, self._session)
         #: Clocks of the lease sessions that use this client.
         self._lease_clocks: WeakValueDictionary[LeaseID, LeaseClock] = WeakValueDictionary()
@@ -87,7 +103,8 @@ class ClientBase(ABC):
     @property
     def endpoint(self) -> str:
         """The endpoint in use; "" if there is none."""
-        return self._session.connection.endpoint if self._session.connection else ""
+        connection = self._session.connection
+        return connection.endpoint if connection else ""
 
     @property
     def is_closed(self) -> bool:
@@ -114,8 +131,34 @@ class ClientBase(ABC):
             raise wrong_answer(request, response)
         return response
 
+    def _locked(self) -> threading.RLock:
+        """Return the mutex of session and transport. After a fork, all three are replaced first."""
+        self._notice_fork()
+        return self._mutex
+
+    def _notice_fork(self) -> None:
+        if self._owner.is_parent:
+            self._owner.take_over(self._leave_parent)
+
+    def _leave_parent(self) -> None:
+        if self.is_closed:
+            self._mutex = threading.RLock()
+        else:
+            self._prepare(self._transport.for_child)
+
+    def _check_open(self) -> None:
+        if self._session.state is SessionState.CLOSED:
+            raise Canceled("the client was closed")
+
+    def _adopt(self, user: str, password: str, token: str) -> None:
+        """Speak for ``user`` from now on: on this connection, on later ones, and after a fork."""
+        with self._locked():
+            self._login_options = replace(self._options, user=user, password=password, token="")
+            self._transport.options = self._login_options
+            self._session.adopt(user, password, token)
+
     def _deadline(self, timeout: float | None) -> float:
-        return self._now() + (self._options.timeout if timeout is None else timeout)
+        return time.monotonic() + as_seconds(timeout, self._options.timeout)
 
     # --- waiting ----------------------------------------------------------------------------------
 
@@ -132,6 +175,10 @@ class ClientBase(ABC):
         """End the session; the client cannot be used afterwards."""
 
     @abstractmethod
+    def _prepare_waiting(self) -> None:
+        """Make what this process needs to wait for a new session."""
+
+    @abstractmethod
     def _now(self) -> float:
         """Return the time (monotonic seconds), after noting what may have passed unnoticed."""
 
@@ -140,8 +187,11 @@ class ClientBase(ABC):
         """Do what the session asks for."""
 
     @abstractmethod
-    def _wait_news(self, stream: WatchStream, until: float) -> None:
-        """Return when ``stream`` has something to read, or at ``until`` (monotonic seconds)."""
+    def _wait_news(self, stream: WatchStream, until: float, *, is_opening: bool = False) -> None:
+        """Return when ``stream`` has something to read, or at ``until`` (monotonic seconds).
+
+        With ``is_opening``, its creation ends the wait too.
+        """
 
     @abstractmethod
     def _end_watch(self, stream: WatchStream) -> None:

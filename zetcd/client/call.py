@@ -5,7 +5,9 @@ from __future__ import annotations
 from typing import Final
 
 from zetcd.api.calls import CALLS, Repeated, kinds_with
-from zetcd.client.requests import Request, Response, encoded
+from zetcd.client.arguments import checked
+from zetcd.client.connection import answer_seconds
+from zetcd.client.requests import Request, Response
 from zetcd.errors import (
     BadFrame,
     DeadlineExceeded,
@@ -59,6 +61,7 @@ class Call:
     """
 
     __slots__ = (
+        "_retry_until",
         "attempts",
         "body",
         "deadline",
@@ -84,9 +87,9 @@ class Call:
         Raises:
             InvalidArgument: it cannot be encoded.
         """
+        request, self.body = checked(request)
         self.request = request
-        self.body: bytes = encoded(request)
-        self.deadline = deadline
+        self.deadline = self._retry_until = deadline
         self.is_repeatable = is_repeatable(request)
         #: Refusals are not waited out: the caller wants to hear that this member does not lead.
         self.is_retried = type(request) is not MoveLeaderRequest
@@ -126,6 +129,13 @@ class Call:
         """Whether the answer to a fence can say that it did not happen."""
         return type(self.request) in _TRACEABLE
 
+    def has_time_to_retry(self, at: float) -> bool:
+        """Return whether a call that was refused may be sent again at this time."""
+        if not self.is_repeatable:
+            reserve = answer_seconds(self.deadline - self.sent_at)
+            self._retry_until = min(self._retry_until, self.deadline - reserve)
+        return at < self._retry_until
+
     def unwrap(self) -> Response:
         """Return the response, or raise the error."""
         assert self.is_done
@@ -143,7 +153,10 @@ class Call:
         if self.last_error is not None:
             return self.last_error
         if not self.is_sent and connection_error is not None:
-            return NotConnected(str(connection_error.detail or connection_error))
+            error = NotConnected(str(connection_error.detail or connection_error))
+            if isinstance(connection_error, NotConnected):
+                error.text = connection_error.text
+            return error
         return DeadlineExceeded("no answer before the deadline")
 
 

@@ -5,9 +5,10 @@
 from __future__ import annotations
 
 import time
-from collections.abc import Callable, Iterator, Sequence
+from collections.abc import Callable, Iterable, Iterator, Sequence
 from typing import TYPE_CHECKING, Unpack, overload
 
+from zetcd.client.arguments import wrong_type
 from zetcd.client.base import ClientBase
 from zetcd.client.options import RENEW_RETRY_SECONDS, RENEW_SHARE
 from zetcd.client.requests import (
@@ -15,15 +16,19 @@ from zetcd.client.requests import (
     PutOptions,
     RangeOptions,
     WatchOptions,
+    delete,
+    get,
     prefix_range,
+    put,
     put_ttl,
     watch_request,
 )
 from zetcd.client.snapshot import saving
 from zetcd.client.txn import Conditions
+from zetcd.client.update import compare_and_swap
 from zetcd.client.users import UserCalls
 from zetcd.client.watch import Watch, WatchCalls
-from zetcd.errors import LeaseNotFound, ZetcdError
+from zetcd.errors import InvalidArgument, LeaseNotFound, ZetcdError
 from zetcd.messages.cluster import (
     AlarmAction,
     AlarmMember,
@@ -55,12 +60,9 @@ from zetcd.messages.cluster import (
 from zetcd.messages.kv import (
     CompactionRequest,
     CompactionResponse,
-    DeleteRangeRequest,
     DeleteRangeResponse,
-    PutRequest,
     PutResponse,
     PutTTLResponse,
-    RangeRequest,
     RangeResponse,
     TxnResponse,
 )
@@ -79,6 +81,8 @@ from zetcd.messages.lease import (
 from zetcd.scalars import LeaseID, NodeID, Revision
 
 if TYPE_CHECKING:
+    from zetcd.client.cache import PrefixCache
+    from zetcd.client.registration import Registration
     from zetcd.health import Verdict
 
 
@@ -90,8 +94,8 @@ class Calls(WatchCalls, UserCalls):
     @overload
     def put(
         self,
-        key: bytes,
-        value: bytes = b"",
+        key: bytes | str,
+        value: bytes | str = b"",
         *,
         ttl: int,
         timeout: float | None = None,
@@ -101,8 +105,8 @@ class Calls(WatchCalls, UserCalls):
     @overload
     def put(
         self,
-        key: bytes,
-        value: bytes = b"",
+        key: bytes | str,
+        value: bytes | str = b"",
         *,
         ttl: None = None,
         timeout: float | None = None,
@@ -111,8 +115,8 @@ class Calls(WatchCalls, UserCalls):
 
     def put(
         self,
-        key: bytes,
-        value: bytes = b"",
+        key: bytes | str,
+        value: bytes | str = b"",
         *,
         ttl: int | None = None,
         timeout: float | None = None,
@@ -125,25 +129,25 @@ class Calls(WatchCalls, UserCalls):
         """
         if ttl is not None:
             return self.call(put_ttl(key, value, ttl, **options), PutTTLResponse, timeout)
-        return self.call(PutRequest(key, value, **options), PutResponse, timeout)
+        return self.call(put(key, value, **options), PutResponse, timeout)
 
     def get(
-        self, key: bytes, *, timeout: float | None = None, **options: Unpack[RangeOptions]
+        self, key: bytes | str, *, timeout: float | None = None, **options: Unpack[RangeOptions]
     ) -> RangeResponse:
         """Read one key, or a range if ``range_end`` is given."""
-        return self.call(RangeRequest(key, **options), RangeResponse, timeout)
+        return self.call(get(key, **options), RangeResponse, timeout)
 
     def get_prefix(
-        self, prefix: bytes, *, timeout: float | None = None, **options: Unpack[RangeOptions]
+        self, prefix: bytes | str, *, timeout: float | None = None, **options: Unpack[RangeOptions]
     ) -> RangeResponse:
         """Read every key that begins with ``prefix``; the empty one means all."""
         key, options["range_end"] = prefix_range(prefix)
-        return self.call(RangeRequest(key, **options), RangeResponse, timeout)
+        return self.call(get(key, **options), RangeResponse, timeout)
 
     def range(
         self,
-        key: bytes,
-        range_end: bytes,
+        key: bytes | str,
+        range_end: bytes | str,
         /,
         *,
         timeout: float | None = None,
@@ -151,20 +155,20 @@ class Calls(WatchCalls, UserCalls):
     ) -> RangeResponse:
         """Read the keys in [``key``, ``range_end``)."""
         options["range_end"] = range_end
-        return self.call(RangeRequest(key, **options), RangeResponse, timeout)
+        return self.call(get(key, **options), RangeResponse, timeout)
 
     def delete(
-        self, key: bytes, *, timeout: float | None = None, **options: Unpack[DeleteOptions]
+        self, key: bytes | str, *, timeout: float | None = None, **options: Unpack[DeleteOptions]
     ) -> DeleteRangeResponse:
         """Delete one key, or a range if ``range_end`` is given."""
-        return self.call(DeleteRangeRequest(key, **options), DeleteRangeResponse, timeout)
+        return self.call(delete(key, **options), DeleteRangeResponse, timeout)
 
     def delete_prefix(
-        self, prefix: bytes, *, timeout: float | None = None, **options: Unpack[DeleteOptions]
+        self, prefix: bytes | str, *, timeout: float | None = None, **options: Unpack[DeleteOptions]
     ) -> DeleteRangeResponse:
         """Delete every key that begins with ``prefix``; the empty one means all."""
         key, options["range_end"] = prefix_range(prefix)
-        return self.call(DeleteRangeRequest(key, **options), DeleteRangeResponse, timeout)
+        return self.call(delete(key, **options), DeleteRangeResponse, timeout)
 
     def txn(self) -> Txn:
         """Begin to write a transaction: ``client.txn().when(...).then(...).commit()``."""
@@ -220,7 +224,10 @@ class Calls(WatchCalls, UserCalls):
             begun = time.monotonic()
             try:
                 response = self.keep_alive_once(lease_id)
+            except InvalidArgument:
+                raise
             except ZetcdError as error:
+                self._check_open()
                 if isinstance(error, LeaseNotFound) or time.monotonic() >= expiry:
                     raise LeaseNotFound from error
                 self.wait(RENEW_RETRY_SECONDS)
@@ -314,7 +321,7 @@ class Calls(WatchCalls, UserCalls):
             TooManyLearners: there is a learner already (``max-learners``).
             MemberNotEnoughStarted, Unhealthy: the quorum would be in danger.
         """
-        request = MemberAddRequest(tuple(peer_urls), is_learner)
+        request = MemberAddRequest(_urls(peer_urls), is_learner)
         return self.call(request, MemberAddResponse, timeout)
 
     def member_remove(
@@ -337,7 +344,7 @@ class Calls(WatchCalls, UserCalls):
             MemberNotFound: there is none with this id.
             PeerURLExist: a URL is another member's.
         """
-        request = MemberUpdateRequest(member_id, tuple(peer_urls))
+        request = MemberUpdateRequest(member_id, _urls(peer_urls))
         return self.call(request, MemberUpdateResponse, timeout)
 
     def member_promote(
@@ -363,17 +370,70 @@ class Calls(WatchCalls, UserCalls):
     # --- watches ----------------------------------------------------------------------------------
 
     def watch(
-        self, key: bytes, *, timeout: float | None = None, **options: Unpack[WatchOptions]
+        self, key: bytes | str, *, timeout: float | None = None, **options: Unpack[WatchOptions]
     ) -> Watch:
         """Watch one key, or a range if ``range_end`` is given; returns once the watch exists."""
         return self.open_watch(watch_request(key, **options), timeout)
 
     def watch_prefix(
-        self, prefix: bytes, *, timeout: float | None = None, **options: Unpack[WatchOptions]
+        self, prefix: bytes | str, *, timeout: float | None = None, **options: Unpack[WatchOptions]
     ) -> Watch:
         """Watch every key that begins with ``prefix``; the empty one means all."""
         key, options["range_end"] = prefix_range(prefix)
         return self.open_watch(watch_request(key, **options), timeout)
+
+    # --- recipes ----------------------------------------------------------------------------------
+
+    def update(
+        self,
+        key: bytes | str,
+        function: Callable[[bytes | None], bytes | str],
+        *,
+        timeout: float | None = None,
+    ) -> bytes:
+        """Replace a value with ``function(value)`` atomically, and return the new value.
+
+        The function gets None if the key does not exist, and is called again after a conflict.
+        The key keeps its lease.
+
+        Raises:
+            UnknownOutcome: the last result was written once or not at all.
+            ZetcdError: nothing was written.
+        """
+        return compare_and_swap(self, key, function, self._deadline(timeout))
+
+    def cache_prefix(self, prefix: bytes | str, *, timeout: float | None = None) -> PrefixCache:
+        """Return a local copy of a prefix that keeps itself current; ``timeout`` is for each request."""
+        from zetcd.client.cache import PrefixCache  # noqa: PLC0415 - costs time to load
+
+        return PrefixCache(self, prefix, timeout)._open()
+
+    def register(
+        self,
+        key: bytes | str,
+        value: bytes | str = b"",
+        *,
+        ttl: int = 10,
+        on_lost: Callable[[], object] | None = None,
+        on_restored: Callable[[], object] | None = None,
+        timeout: float | None = None,
+    ) -> Registration:
+        """Write a key that expires ``ttl`` seconds after this process has ended, and that returns if it is lost.
+
+        The callbacks run in the background, and renewals wait for them. ``timeout`` is for each request.
+        """
+        from zetcd.client.registration import Registration  # noqa: PLC0415 - as above
+
+        registration = Registration(
+            self, key, value, ttl=ttl, on_lost=on_lost, on_restored=on_restored
+        )
+        return registration._open(timeout)
+
+
+def _urls(peer_urls: object) -> tuple[str, ...]:
+    if isinstance(peer_urls, str) or not isinstance(peer_urls, Iterable):
+        raise wrong_type("peer_urls", peer_urls, "a list of URLs")
+    return tuple(peer_urls)
 
 
 class Txn(Conditions):

@@ -15,6 +15,7 @@ from typing import Final, Generic, TypeVar
 
 from zetcd.client import recipe
 from zetcd.client.fence import Fence
+from zetcd.client.forks import Owner
 from zetcd.client.log import logger
 from zetcd.client.recipe import Contender, Ownership, Step, StepResult
 from zetcd.client.txn import create_revision
@@ -35,13 +36,15 @@ class LeaseClock:
         """Count until ``expiry``, in monotonic seconds."""
         self._expiry = expiry
         self._is_lost = False
+        #: A forked child neither holds its parent's lease nor releases anything of it.
+        self.owner = Owner()
         #: The cluster has said that the lease is gone, and with it its keys.
         self.is_gone = False
 
     @property
     def is_lost(self) -> bool:
         """Whether the lease has expired or was revoked, or may have."""
-        if time.monotonic() >= self._expiry:
+        if time.monotonic() >= self._expiry or self.owner.is_parent:
             self._is_lost = True
         return self._is_lost
 
@@ -60,8 +63,16 @@ class LeaseClock:
 
     def check(self) -> None:
         """Raise `SessionExpired` if the lease is lost."""
+        self.check_process()
         if self.is_lost:
             raise SessionExpired("the lease has expired")
+
+    def check_process(self) -> None:
+        """Raise `SessionExpired` if the lease was inherited through a fork."""
+        if self.owner.is_parent:
+            raise SessionExpired(
+                "the lease belongs to the parent process; open a new lease session after a fork"
+            )
 
 
 class Claim(Generic[Mutex]):
@@ -72,6 +83,8 @@ class Claim(Generic[Mutex]):
         self.contender = contender
         #: Held from the start of an attempt until its first clean-up has ended, and during each later clean-up.
         self.mutex = mutex
+        #: The thread whose attempt has the mutex; always None with asyncio.
+        self.thread: threading.Thread | None = None
         #: Attempts that hold the name or wait.
         self.attempts_count = 0
         self._clock = clock

@@ -1,50 +1,59 @@
-"""The synchronous client: waits for one thing at a time, serves its session meanwhile.
+"""The synchronous client: the threads that wait for it take turns at serving its session.
 
 Invariants
-    - One thread per client. Nothing happens between calls: a client that did nothing for longer than
-      the server's patience begins a new session with its next call, and watches resume where they were.
+    - Session and transport are used only with the mutex held, and no thread waits while it holds the mutex.
+    - ZeroMQ's descriptors are edge-triggered, and a send may consume an edge. So each send is followed by a read.
+    - Nothing happens while no thread waits: a client that did nothing for longer than the server's patience
+      begins a new session with its next call, and watches resume where they were.
 """
 
 from __future__ import annotations
 
+import math
 import time
-from collections.abc import Sequence
+import weakref
+from collections.abc import Callable, Sequence
 
-import zmq
-
+from zetcd.client.arguments import WrongType, as_seconds
 from zetcd.client.call import Call
 from zetcd.client.calls import Calls, Txn
 from zetcd.client.connection import SessionState
+from zetcd.client.forks import Owner, keep_inherited
 from zetcd.client.requests import Request, Response
+from zetcd.client.transport import RECEIVE_FRAMES_MAX
+from zetcd.client.waiters import Waiter, Waiters, poll
 from zetcd.client.watch import Watch
 from zetcd.client.watch_stream import WatchStream
 from zetcd.errors import ZetcdError
 
 
 class Client(Calls):
-    """A synchronous client; use one per thread, best as a context manager."""
+    """A synchronous client. Threads may share it, and after a fork the child makes its own connection."""
 
-    #: Polls the sockets of the connection.
-    _poller: zmq.Poller
+    def _prepare_waiting(self) -> None:
+        self._waiters = Waiters()
+        weakref.finalize(self, _close_waiters, self._waiters, Owner()).atexit = False
+        #: The descriptors of the current connection.
+        self._descriptors: tuple[int, ...] = ()
+        #: Input may wait without a new edge: the sockets are new, or the last read stopped at its limit.
+        self._has_backlog = False
+        #: When the polling thread wakes up by itself.
+        self._poll_until = math.inf
 
     def close(self) -> None:
-        """Say goodbye and close the sockets; the client cannot be used afterwards."""
-        if self._session.state is SessionState.CLOSED:
-            return
-        self._session.close()
-        self._transport.send(self._session.outbox)
-        self._transport.close()
+        """Say goodbye and close the sockets; calls and watches that other threads wait for are canceled."""
+        with self._locked():
+            if self.is_closed:
+                return
+            self._session.close()
+            self._waiters.close()
+            self._transport.send(self._session.outbox)
+            self._transport.close()
 
     def call_any(self, request: Request, timeout: float | None = None) -> Response:
         """Send a request, return its response."""
-        call = self._submit(request, self._deadline(timeout))
-        try:
-            while not call.is_done:
-                self._turn(float("inf"))
-        except BaseException:
-            self._session.cancel(call, time.monotonic())
-            self._flush()
-            raise
+        call = Call(request, self._deadline(timeout))
+        self._complete((call,))
         return call.unwrap()
 
     def call_many(
@@ -55,97 +64,148 @@ class Client(Calls):
         They may be executed in any order.
         """
         deadline = self._deadline(timeout)
-        calls = [self._submit(request, deadline) for request in requests]
-        try:
-            for call in calls:
-                while not call.is_done:
-                    self._turn(float("inf"))
-        except BaseException:
-            now = time.monotonic()
-            for call in calls:
-                self._session.cancel(call, now)
-            self._flush()
-            raise
-        return [call.error if call.error is not None else call.unwrap() for call in calls]
+        calls: list[Call | ZetcdError] = []
+        for request in requests:
+            try:
+                calls.append(Call(request, deadline))
+            except WrongType as error:
+                calls.append(error)
+        self._complete([each for each in calls if isinstance(each, Call)])
+        return [(each.error or each.unwrap()) if isinstance(each, Call) else each for each in calls]
 
     def wait(self, seconds: float) -> None:
         """Let time pass while the session is served."""
-        until = time.monotonic() + seconds
-        while time.monotonic() < until:
-            self._turn(until)
+        self._wait_for(lambda: False, time.monotonic() + as_seconds(seconds, field="seconds"))
 
-    def _wait_news(self, stream: WatchStream, until: float) -> None:
-        self._turn(until)
+    def _wait_news(self, stream: WatchStream, until: float, *, is_opening: bool = False) -> None:
+        self._wait_for(lambda: stream.has_news or (is_opening and stream.is_created), until)
 
     def _end_watch(self, stream: WatchStream) -> None:
-        if self._session.state is not SessionState.CLOSED:
+        if not self.is_closed:
             self._session.watches.close(stream)
             self._flush()
+            self._waiters.notify()
 
-    # --- turns ------------------------------------------------------------------------------------
+    def _complete(self, calls: Sequence[Call]) -> None:
+        """Send calls, and wait until each is done."""
+        try:
+            for call in calls:
+                self._submit(call)
+            for call in calls:
+                self._wait_for(lambda: call.is_done, math.inf)  # noqa: B023 - used at once
+        except BaseException:
+            with self._locked():
+                if not self.is_closed:
+                    for call in calls:
+                        self._session.cancel(call, time.monotonic())
+                    self._flush()
+            raise
+
+    def _submit(self, call: Call) -> None:
+        with self._locked():
+            self._check_open()
+            session, now = self._session, self._now()
+            # What came since the last call may be the end of the session.
+            is_unattended = session.state is SessionState.READY and not self._waiters.polling
+            if is_unattended and (now >= self._due_at() or poll(self._descriptors, 0)):
+                self._turn()
+            session.submit(call, now)
+            self._flush()
+
+    def _wait_for(self, is_over: Callable[[], bool], until: float) -> None:
+        """Return when ``is_over`` holds, or at ``until``; serve the session unless another thread does."""
+        mutex, waiters, waiter = self._locked(), self._waiters, Waiter(is_over)
+        is_turn_due = is_late = False
+        try:
+            while True:
+                with mutex:
+                    waiters.leave(waiter)
+                    if is_turn_due and not self.is_closed:
+                        self._turn()
+                        self._flush()
+                    if is_over() or is_late:
+                        return
+                    self._check_open()
+                    if is_polling := waiters.enter(waiter):
+                        self._poll_until = min(self._due_at(), until)
+                    descriptors = (waiters.descriptor, *self._descriptors)
+                if is_polling:
+                    poll(descriptors, self._poll_until - time.monotonic())
+                is_turn_due = is_polling or not waiter.sleep(until - time.monotonic())
+                is_late = time.monotonic() >= until
+        finally:
+            with mutex:
+                waiters.finish(waiter)
+
+    # --- turns; all of these need the mutex ---------------------------------------------------------
 
     def _now(self) -> float:
         now = time.monotonic()
         self._session.wake(now)
         return now
 
-    def _submit(self, request: Request, deadline: float) -> Call:
-        call = Call(request, deadline)
-        now = self._now()
-        session = self._session
-        if session.state is SessionState.READY:
-            # What came since the last call may be the end of the session.
-            self._receive(now)
-        session.submit(call, now)
-        self._flush()
-        return call
+    def _due_at(self) -> float:
+        """Return when the next turn is needed even without new input."""
+        return 0.0 if self._has_backlog else self._session.wake_at
 
-    def _turn(self, until: float) -> None:
-        """Wait for input, the session's timer or ``until``, then do what is due."""
-        session = self._session
-        self._flush()
-        if not session.completed and not session.watches.woken:
-            now = time.monotonic()
-            pause = max(min(session.wake_at, until) - now, 0.0)
-            if self._transport.number:
-                # Rounded up: waking too early would mean to turn without anything to do.
-                self._poller.poll(None if pause == float("inf") else int(pause * 1000) + 1)
-            else:
-                time.sleep(min(pause, 60.0))
-        self._receive(time.monotonic())
-        session.completed.clear()
-        session.watches.woken.clear()
-        self._flush()
-
-    def _receive(self, now: float) -> None:
-        session, transport = self._session, self._transport
-        number = transport.number
+    def _turn(self) -> None:
+        """Read what has arrived, and do what is due."""
+        session, transport, now = self._session, self._transport, time.monotonic()
+        self._has_backlog = False
         # In this order: what arrived before the end of the connection counts.
         loss = transport.loss()
-        for frame in transport.receive():
-            if session.connection is None or session.connection.number != number:
-                break
-            session.receive(frame, now)
+        self._read(now)
         if loss:
-            session.lost(number, loss, now)
+            session.lost(transport.number, loss, now)
         if now >= session.wake_at:
             session.handle_timer(now)
 
+    def _read(self, now: float) -> None:
+        session, number = self._session, self._transport.number
+        frames = self._transport.receive()
+        self._has_backlog |= len(frames) >= RECEIVE_FRAMES_MAX
+        for frame in frames:
+            if session.connection is None or session.connection.number != number:
+                break
+            session.receive(frame, now)
+
     def _flush(self) -> None:
-        """Do what the session asks for."""
-        session, transport = self._session, self._transport
-        connection = session.connection
-        if (connection.number if connection else 0) != transport.number:
-            if connection is None:
-                transport.shut()
-            else:
-                transport.open(connection.number, connection.endpoint)
-                self._poller = zmq.Poller()
-                for socket in transport.sockets:
-                    self._poller.register(socket, zmq.POLLIN)
-        if session.outbox:
-            transport.send(session.outbox)
+        """Do what the session asks for, and wake the threads that it concerns."""
+        session, transport, waiters = self._session, self._transport, self._waiters
+        while session.state is not SessionState.CLOSED:
+            if (session.connection.number if session.connection else 0) != transport.number:
+                self._reconnect()
+            if not session.outbox:
+                break
+            frames = session.outbox.copy()
             session.outbox.clear()
+            transport.send(frames)
+            if transport.is_edge_triggered:
+                self._read(time.monotonic())
+        if session.completed or session.watches.woken:
+            session.completed.clear()
+            session.watches.woken.clear()
+            waiters.notify()
+        if waiters.polling and self._due_at() < self._poll_until:
+            waiters.interrupt_poll()
+
+    def _reconnect(self) -> None:
+        connection = self._session.connection
+        if connection is None:
+            self._transport.shut()
+        else:
+            self._transport.open(connection.number, connection.endpoint)
+        self._descriptors = tuple(each.fileno() for each in self._transport.sockets)
+        self._has_backlog = True
+        self._waiters.interrupt_poll()
+
+
+def _close_waiters(waiters: Waiters, owner: Owner) -> None:
+    """Close the sockets of a client that was garbage-collected."""
+    if owner.is_parent:
+        keep_inherited(waiters)
+    else:
+        waiters.close()
 
 
 __all__ = ["Client", "Txn", "Watch"]

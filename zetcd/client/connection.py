@@ -12,6 +12,8 @@ from zetcd.messages.client import GoAway
 _GOAWAY_SPREAD_SECONDS: Final = 0.1
 #: Longest time for which a member can send its clients away.
 _AWAY_SECONDS_MAX: Final = 10.0
+#: The most that a write reserves of its timeout for the answer to its last attempt.
+_ANSWER_SECONDS_MAX: Final = 0.5
 
 
 class SessionState(IntEnum):
@@ -37,6 +39,14 @@ def doubling_pause(rng: Random, first: float, longest: float, attempts: int) -> 
     """Return a pause that doubles with each attempt, half of it random."""
     pause = min(first * 2.0 ** min(attempts, 30), longest)
     return pause * (0.5 + 0.5 * rng.random())
+
+
+def answer_seconds(timeout: float) -> float:
+    """Return the last part of a timeout, in which a write is not tried again.
+
+    Its answer would probably come too late, and turn a certain failure into an unknown outcome.
+    """
+    return min(timeout / 4, _ANSWER_SECONDS_MAX)
 
 
 def pause_after_goaway(rng: Random, goaway: GoAway, endpoints_count: int) -> float:

@@ -1,7 +1,8 @@
 """Lock and election of the synchronous client, and the lease they stand on.
 
-A `LeaseSession` renews its lease from a thread with a client of its own, because a synchronous client
-does nothing between two calls. The holder of a lock must watch `LeaseSession.lost`, and pass the
+A `LeaseSession` renews its lease from a thread with a client of its own, so that renewals can leave a silent
+member while the program's writes still wait there.
+The holder of a lock must watch `LeaseSession.lost`, and pass the
 fencing token to what the lock protects: a process that was stopped for longer than its TTL has lost
 the lock without noticing.
 """
@@ -12,9 +13,10 @@ import contextlib
 import threading
 import time
 from collections.abc import Callable, Iterator
-from typing import Self
+from typing import Final, Self
 
 from zetcd.client import recipe
+from zetcd.client.arguments import as_bytes, as_seconds
 from zetcd.client.claims import CLEAN_UP_SECONDS, Claim, Claims, Holding, LeaseClock
 from zetcd.client.client import Client
 from zetcd.client.log import logger
@@ -23,6 +25,33 @@ from zetcd.client.recipe import Contender, Ownership
 from zetcd.errors import DeadlineExceeded, InvalidArgument, LeaseNotFound, ZetcdError
 from zetcd.messages.kv import KeyValue
 from zetcd.scalars import LeaseID
+
+#: How often a thread that waits for another thread's lock checks whether the lease is lost.
+_CHECK_SECONDS: Final = 0.2
+
+
+class _SecondClient:
+    """A separate connection that speaks for the same user as the program's client."""
+
+    def __init__(self, first: Client, timeout: float | None = None) -> None:
+        """Follow the log-in of ``first``."""
+        self._first = first
+        self._timeout = timeout
+        self._options = first._login_options
+        self._client = Client(options=self._options, timeout=timeout)
+
+    def current(self) -> Client:
+        """Return the client; it is replaced when the program has logged in again."""
+        options = self._first._login_options
+        if options is not self._options:
+            old, self._client = self._client, Client(options=options, timeout=self._timeout)
+            self._options = options
+            old.close()
+        return self._client
+
+    def close(self) -> None:
+        """Close the connection."""
+        self._client.close()
 
 
 class LeaseSession:
@@ -74,7 +103,7 @@ class LeaseSession:
 
     def close(self) -> None:
         """Revoke the lease, which deletes its keys."""
-        if self._is_closed:
+        if self._is_closed or self._clock.owner.is_parent:
             return
         self._clock.give_up()
         self.orphan()
@@ -87,21 +116,24 @@ class LeaseSession:
 
     def orphan(self) -> None:
         """Stop renewing; the lease lives on until its TTL is over."""
+        if self._clock.owner.is_parent:
+            return
         self._is_closed = True
         self._closing.set()
-        self._thread.join()
+        if self._thread is not threading.current_thread():
+            self._thread.join()
 
     def _renew(self) -> None:
         # Never waits longer for an answer than the lease lives.
-        with Client(
-            options=self._client.options, timeout=max(self.ttl * RENEW_SHARE, 0.1)
-        ) as client:
+        timeout = max(self.ttl * RENEW_SHARE, 0.1)
+        with contextlib.closing(_SecondClient(self._client, timeout)) as second:
             pause = self.ttl * RENEW_SHARE
             while not self._closing.wait(pause):
                 begun = time.monotonic()
                 try:
                     self._clock.check()
-                    self._clock.renewed(begun + client.keep_alive_once(self.lease_id).ttl)
+                    renewal = second.current().keep_alive_once(self.lease_id)
+                    self._clock.renewed(begun + renewal.ttl)
                     pause = self.ttl * RENEW_SHARE
                 except LeaseNotFound:
                     self._clock.gone()
@@ -123,16 +155,18 @@ class LeaseSession:
         self._claims.end(claim)
         if claim.needs_clean_up and self._cleaner is None:
             name = f"zetcd-clean-up-{self.lease_id:x}"
-            self._cleaner = threading.Thread(target=self._clean_up, name=name, daemon=True)
-            self._cleaner.start()
+            self._cleaner = cleaner = threading.Thread(
+                target=self._clean_up, name=name, daemon=True
+            )
+            cleaner.start()
 
     def _clean_up(self) -> None:
-        with Client(options=self._client.options) as client:
+        with contextlib.closing(_SecondClient(self._client)) as second:
             while not self._closing.is_set() and not self._clock.is_lost:
                 for claim in self._claims.to_clean():
                     if claim.mutex.acquire(blocking=False):
                         try:
-                            client.run(claim.clean_up())
+                            second.current().run(claim.clean_up())
                         except ZetcdError as error:
                             claim.log_failure(error)
                         finally:
@@ -143,24 +177,20 @@ class LeaseSession:
 class _Contender(Holding[threading.Lock]):
     """Acquires and releases one name; the base of lock and election."""
 
-    def __init__(self, session: LeaseSession, name: bytes) -> None:
+    def __init__(self, session: LeaseSession, name: bytes | str) -> None:
         """Contend for ``name`` with the lease of ``session``."""
-        super().__init__(Contender(name, session.lease_id), session._clock)
+        super().__init__(Contender(as_bytes("name", name), session.lease_id), session._clock)
         self._session = session
 
     def _acquire(self, value: bytes, timeout: float | None, *, waits: bool) -> bool:
-        session, begun = self._session, time.monotonic()
+        session, deadline = self._session, time.monotonic() + as_seconds(timeout)
         self._clock.check()
-        if self._claim is not None:
-            claim, self._claim = self._claim, None
-        elif not session._claims.is_wanted(self._name):
-            claim = self._take_claim(timeout)
-        elif waits:
-            # One thread uses the client, so nobody could release it meanwhile.
-            raise InvalidArgument(f"this lease holds {self._name!r} already; release that first")
-        else:
+        claim = self._claim
+        if claim is not None and claim.thread is threading.current_thread():
+            self._claim = None
+        elif (claim := self._take_claim(deadline, waits=waits)) is None:
             return False
-        left = None if timeout is None else timeout - (time.monotonic() - begun)
+        left = deadline - time.monotonic()
         try:
             own = session._client.run(claim.acquire(value, waits=waits), left)
         except BaseException:
@@ -175,28 +205,48 @@ class _Contender(Holding[threading.Lock]):
         self._claim, self._own = claim, own
         return True
 
-    def _take_claim(self, timeout: float | None) -> Claim[threading.Lock]:
-        """Wait for a clean-up in the background, and return the claim with its mutex held."""
-        claim = self._session._claims.begin(self._name)
+    def _take_claim(self, deadline: float, *, waits: bool) -> Claim[threading.Lock] | None:
+        """Wait for other threads and for clean-ups, and return the claim with its mutex held.
+
+        Without ``waits``, return None if another attempt has the claim.
+        """
+        claim, thread = self._session._claims.begin(self._name), threading.current_thread()
         is_taken = False
         try:
-            is_taken = claim.mutex.acquire(timeout=-1 if timeout is None else max(timeout, 0))
+            while waits or claim.thread is None:
+                if claim.thread is thread:
+                    # The thread would wait for itself.
+                    raise InvalidArgument(
+                        f"this lease holds {self._name!r} already; release that first"
+                    )
+                left = max(deadline - time.monotonic(), 0)
+                if is_taken := claim.mutex.acquire(timeout=min(left, _CHECK_SECONDS)):
+                    claim.thread = thread
+                    return claim
+                self._clock.check()
+                if not left:
+                    raise DeadlineExceeded(
+                        "the key of the last attempt is still being deleted"
+                        if claim.thread is None
+                        else "another thread holds the name or waits for it"
+                    )
+            return None
         finally:
             if not is_taken:
                 self._session._end(claim)
-        if not is_taken:
-            raise DeadlineExceeded("the key of the last attempt is still being deleted")
-        return claim
 
     def _leave(self, claim: Claim[threading.Lock]) -> None:
         try:
             if claim.abandon():
                 self._session._client.run(claim.clean_up())
         finally:
+            claim.thread = None
             claim.mutex.release()
             self._session._end(claim)
 
     def _release(self) -> None:
+        if self._clock.owner.is_parent:
+            return
         claim, own = self._claim, self._own
         self._claim = None
         if claim is not None:
@@ -218,7 +268,7 @@ class Lock(_Contender):
 
         Raises:
             DeadlineExceeded: it was not free in time.
-            InvalidArgument: another object holds this name with the same lease.
+            InvalidArgument: this thread holds the name through another object with the same lease.
             SessionExpired: the lease expired while waiting.
         """
         self._acquire(b"", timeout, waits=True)
@@ -242,22 +292,24 @@ class Lock(_Contender):
 class Election(_Contender):
     """One leader among those who campaign for a name."""
 
-    def campaign(self, value: bytes, timeout: float | None = None) -> None:
+    def campaign(self, value: bytes | str, timeout: float | None = None) -> None:
         """Wait until this candidate leads; ``value`` is what it says to others.
 
         Raises:
             DeadlineExceeded: it did not come to lead in time.
-            InvalidArgument: another object holds this name with the same lease.
+            InvalidArgument: this thread holds the name through another object with the same lease.
             SessionExpired: the lease expired while waiting.
         """
-        self._acquire(value, timeout, waits=True)
+        self._acquire(as_bytes("value", value), timeout, waits=True)
 
-    def proclaim(self, value: bytes) -> None:
+    def proclaim(self, value: bytes | str) -> None:
         """Say something else without a new election.
 
         Raises:
             ElectionNotLeader: it does not lead.
         """
+        self._clock.check_process()
+        value = as_bytes("value", value)
         own = Ownership(self.key, self.fencing_token or -1)
         self._session._client.run(recipe.proclaim(own, value, self._session.lease_id))
 
@@ -278,9 +330,9 @@ class Election(_Contender):
         return observe(self._session._client, self._name)
 
 
-def observe(client: Client, name: bytes) -> Iterator[KeyValue]:
+def observe(client: Client, name: bytes | str) -> Iterator[KeyValue]:
     """Iterate over the leader's key of an election in which this client takes no part."""
-    for step in client.observe(recipe.observe(name)):
+    for step in client.observe(recipe.observe(as_bytes("name", name))):
         yield step.kv
 
 

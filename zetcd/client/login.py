@@ -8,6 +8,7 @@ from zetcd.errors import (
     AuthNotEnabled,
     AuthOldRevision,
     InvalidAuthToken,
+    NotConnected,
     NotImplementedYet,
     UnknownMessage,
     UserEmpty,
@@ -26,7 +27,7 @@ _LOGINS_MAX: Final = 3
 class Login:
     """The credentials of one session."""
 
-    __slots__ = ("password", "request_id", "token", "user")
+    __slots__ = ("password", "request_id", "token", "unanswered_at", "user")
 
     def __init__(self, user: str, password: str, token: str) -> None:
         """Start with what the client was told; each may be empty."""
@@ -35,6 +36,18 @@ class Login:
         self.token = token
         #: Of the newest log-in: what was sent before it was sent with an older token.
         self.request_id = 0
+        #: The last endpoint that was reached and did not complete a log-in; "" once one is complete.
+        self.unanswered_at = ""
+
+    def incomplete(self, last_error: ZetcdError | None) -> NotConnected:
+        """Return the error of a call that expired while it waited for the log-in."""
+        is_refusal = last_error is not None and not isinstance(last_error, NotConnected)
+        error = NotConnected(
+            f"{self.unanswered_at} was reached, but a log-in needs a quorum: "
+            "zetcdctl status shows whether there is one" + (f"; {last_error}" if is_refusal else "")
+        )
+        error.text = "zetcd: the log-in did not complete"
+        return error
 
     def request(self) -> AuthenticateRequest:
         """Return what is sent to log in."""

@@ -5,8 +5,9 @@ from __future__ import annotations
 import re
 from collections.abc import Iterable
 from dataclasses import dataclass, field, replace
-from typing import Final
+from typing import Final, cast
 
+from zetcd.client.arguments import as_seconds, wrong_type
 from zetcd.client.curve import CurveOptions
 from zetcd.client.web import WEB_SCHEMES, TlsOptions, parse_web_address
 from zetcd.errors import InvalidArgument
@@ -68,8 +69,11 @@ class ClientOptions:
             raise InvalidArgument(field="endpoints", value=self.endpoints, limit="not empty")
         for name in ("timeout", "connect_timeout"):
             value = getattr(self, name)
-            if not value > 0:
+            if not as_seconds(value, 0.0, name) > 0:
                 raise InvalidArgument(field=name, value=value, limit="positive")
+        for name in ("user", "password", "token"):
+            if (value := getattr(self, name)) and not isinstance(value, str):
+                raise wrong_type(name, value, "str")
         if not _FRAME_BYTES_MIN <= self.frame_bytes_max < 1 << 63:
             limit = f"at least {_FRAME_BYTES_MIN} and below 2**63"
             raise InvalidArgument(field="frame_bytes_max", value=self.frame_bytes_max, limit=limit)
@@ -117,6 +121,17 @@ def parse_endpoints(endpoints: str | Iterable[str]) -> tuple[str, ...]:
     return tuple(found)
 
 
+def _texts(endpoints: object) -> str | tuple[str, ...]:
+    if isinstance(endpoints, str):
+        return endpoints
+    is_list = isinstance(endpoints, Iterable) and not isinstance(endpoints, bytes)
+    texts = tuple(cast(Iterable[object], endpoints)) if is_list else (endpoints,)
+    for each in texts:
+        if not isinstance(each, str):
+            raise wrong_type("endpoints", each, "str or a list of str")
+    return cast(tuple[str, ...], texts)
+
+
 def merged(
     options: ClientOptions | None,
     endpoints: str | Iterable[str],
@@ -125,7 +140,7 @@ def merged(
 ) -> ClientOptions:
     """Return the options with what was said beside them; ``login`` has the fields user, password and token."""
     options = replace(options or ClientOptions(), **{k: v for k, v in login.items() if v})  # type: ignore[arg-type]
-    endpoints = tuple(endpoints) if not isinstance(endpoints, str) else endpoints
+    endpoints = _texts(endpoints)
     if endpoints:
         options = replace(options, endpoints=parse_endpoints(endpoints))
     if timeout is not None:

@@ -34,13 +34,14 @@ from random import Random
 from typing import Final
 
 from zetcd import __version__
+from zetcd.client.arguments import checked
 from zetcd.client.call import Call, lost_in_flight, unknown_outcome
 from zetcd.client.connection import Connection, SessionState, doubling_pause, pause_after_goaway
 from zetcd.client.fence import Fence
 from zetcd.client.log import logger
 from zetcd.client.login import Login, is_needless
 from zetcd.client.options import ClientOptions, is_web
-from zetcd.client.requests import Response, encoded
+from zetcd.client.requests import Response
 from zetcd.client.responses import (
     DECODE_FAILURES,
     decode_error,
@@ -217,7 +218,7 @@ class ClientSession:
         call.revision_before = self._revision
         call.parts = None
         self._inflight[call.request_id] = call
-        deadline_ms = min(int((call.deadline - now) * 1000) + 1, _DEADLINE_MS_MAX)
+        deadline_ms = int(min((call.deadline - now) * 1000 + 1, _DEADLINE_MS_MAX))
         self.outbox.append(pack_frame(_REQ, call.request_id, call.body, max(deadline_ms, 1)))
 
     def _send_waiting(self, now: float) -> None:
@@ -293,8 +294,7 @@ class ClientSession:
             InvalidArgument: the request cannot be encoded.
         """
         assert self.state is not SessionState.CLOSED, "the client is closed"
-        encoded(request)
-        stream = WatchStream(request)
+        stream = WatchStream(checked(request)[0])
         self.watches.wanted[stream] = None
         if self.state is SessionState.READY:
             self.watches.open(stream, self.welcome)
@@ -355,6 +355,7 @@ class ClientSession:
     def _serve(self, now: float) -> None:
         """Send what has waited for the session."""
         self.state = SessionState.READY
+        self._login.unanswered_at = ""
         self._timer_at = now + self._ping_interval
         for stream in list(self.watches.wanted):
             if stream.can_open:
@@ -436,7 +437,7 @@ class ClientSession:
                 self._rng, self.options.retry_pause, self.options.retry_pause_max, call.attempts
             )
             call.attempts += 1
-            if now + pause < call.deadline:
+            if call.has_time_to_retry(now + pause):
                 self._retry_serial += 1
                 heappush(self._retries, (now + pause, self._retry_serial, call))
             else:
@@ -481,6 +482,7 @@ class ClientSession:
 
     def _fail_everything(self, error: ZetcdError) -> None:
         """No endpoint will ever take us: say so at once instead of at each deadline."""
+        self._login.unanswered_at = ""
         self._refusals.clear()
         unsent = self._unsent()
         self._waiting.clear()
@@ -512,7 +514,9 @@ class ClientSession:
         self.outbox.append(pack_frame(_PONG, header.request_id))
 
     def _on_pong(self, header: FrameHeader, body: memoryview, now: float) -> None:
-        """Nothing to do: `receive` has noted that the server lives."""
+        """Before WELCOME, it says that the etcd API was reached and the log-in is under way."""
+        if self.state is SessionState.CONNECTING and self._login.user:
+            self._login.unanswered_at = self._endpoint
 
     def _on_goaway(self, header: FrameHeader, body: memoryview, now: float) -> None:
         goaway = decode_goaway(body)
@@ -530,6 +534,7 @@ class ClientSession:
     def _log_in(self, now: float) -> None:
         """Ask for a token; nothing else is sent until there is one."""
         self.state = SessionState.LOGGING_IN
+        self._login.unanswered_at = self._endpoint
         self._last_id = self._login.request_id = self._last_id + 1
         body, seconds = encode(self._login.request()), self.options.timeout
         self.outbox.append(pack_frame(_REQ, self._last_id, body, max(int(seconds * 1000), 1)))
@@ -741,6 +746,8 @@ class ClientSession:
         """Return why nothing can be sent now, None if it can."""
         if self.state is SessionState.READY:
             return None if self.fence.call is None else NotConnected(_NOT_FENCED)
+        if self._login.unanswered_at:
+            return self._login.incomplete(self.last_error)
         return self.last_error or NotConnected(f"{self._endpoint}: no answer yet")
 
     @property

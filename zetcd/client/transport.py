@@ -8,7 +8,6 @@ Invariants
 
 from __future__ import annotations
 
-import os
 import socket as sockets
 import struct
 import warnings
@@ -20,6 +19,7 @@ import zmq
 
 from zetcd.client.connection import SessionState
 from zetcd.client.curve import Keyring
+from zetcd.client.forks import Owner, keep_inherited
 from zetcd.client.options import ClientOptions, is_web
 from zetcd.client.ports import WrongPorts
 from zetcd.client.session import ClientSession
@@ -128,6 +128,13 @@ class Link(Protocol):
 
     #: Number of the connection; 0 = there is none.
     number: int
+    #: The options of the next connection.
+    options: ClientOptions
+    #: A send may consume the news of input, so a read must follow it.
+    is_edge_triggered: bool
+
+    def for_child(self, options: ClientOptions, frames_owed: Callable[[], int]) -> Link:
+        """Return a new transport for a forked child, without touching the connection of this one."""
 
     @property
     def sockets(self) -> tuple[Pollable, ...]:
@@ -166,11 +173,12 @@ def close_when_collected(client: object, link: Link, session: ClientSession) -> 
 
     Until then this keeps the link alive. The collector would end its context before its sockets, and wait for ever.
     """
-    name, owner = type(client).__name__, os.getpid()
+    name, owner = type(client).__name__, Owner()
 
     def close() -> None:
-        # After a fork, the sockets are the parent's.
-        if session.state is not SessionState.CLOSED and os.getpid() == owner:
+        if owner.is_parent:
+            keep_inherited(link)
+        elif session.state is not SessionState.CLOSED:
             link.close()
             message = f"unclosed zetcd {name}: call close(), or use it in a with statement"
             warnings.warn(message, ResourceWarning, stacklevel=1)
@@ -200,12 +208,15 @@ def queue_limit(read: int, owed: int) -> int:
 class Transport:
     """The sockets of at most one connection."""
 
+    is_edge_triggered = True
+
     def __init__(self, options: ClientOptions, frames_owed: Callable[[], int]) -> None:
         """Start without a socket; ``frames_owed`` says how many frames the session has asked for.
 
         Raises:
             InvalidArgument: a file of keys cannot be used.
         """
+        self.options = options
         self._keyring = Keyring(options.curve)
         self._frame_bytes_max = options.frame_bytes_max
         self._frames_owed = frames_owed
@@ -229,6 +240,10 @@ class Transport:
         self._owed_peak = 0
         #: Frames read when the limit of the queue was last set.
         self._moved_at = 0
+
+    def for_child(self, options: ClientOptions, frames_owed: Callable[[], int]) -> Transport:
+        """Return a new transport for a forked child."""
+        return Transport(options, frames_owed)
 
     def open(self, number: int, endpoint: str) -> None:
         """Begin to connect to ``endpoint``, instead of what was connected before."""

@@ -9,8 +9,9 @@
 
 from __future__ import annotations
 
-from typing import Self
+from typing import NoReturn, Self
 
+from zetcd.client.arguments import as_bytes
 from zetcd.messages.kv import Compare, CompareResult, CompareTarget, RequestOp, TxnRequest
 
 
@@ -20,50 +21,64 @@ class Target:
     __slots__ = ("_key", "_range_end", "_target")
     __hash__ = None  # type: ignore[assignment]
 
-    def __init__(self, target: CompareTarget, key: bytes, range_end: bytes = b"") -> None:
+    def __init__(
+        self, target: CompareTarget, key: bytes | str, range_end: bytes | str = b""
+    ) -> None:
         """Look at ``target`` of a key, or of every key of a range."""
         self._target = target
-        self._key = key
-        self._range_end = range_end
+        self._key = as_bytes("key", key)
+        self._range_end = as_bytes("range_end", range_end)
 
-    def compare(self, result: CompareResult, operand: bytes | int) -> Compare:
+    def compare(self, result: CompareResult, operand: bytes | str | int) -> Compare:
         """Return the condition."""
+        if isinstance(operand, str):
+            operand = as_bytes("operand", operand)
         return Compare(result, self._target, self._key, operand, self._range_end)
 
-    def __eq__(self, operand: bytes | int) -> Compare:  # type: ignore[override]
+    def __eq__(self, operand: bytes | str | int) -> Compare:  # type: ignore[override]
         return self.compare(CompareResult.EQUAL, operand)
 
-    def __ne__(self, operand: bytes | int) -> Compare:  # type: ignore[override]
+    def __ne__(self, operand: bytes | str | int) -> Compare:  # type: ignore[override]
         return self.compare(CompareResult.NOT_EQUAL, operand)
 
-    def __gt__(self, operand: bytes | int) -> Compare:
+    def __gt__(self, operand: bytes | str | int) -> Compare:
         return self.compare(CompareResult.GREATER, operand)
 
-    def __lt__(self, operand: bytes | int) -> Compare:
+    def __lt__(self, operand: bytes | str | int) -> Compare:
         return self.compare(CompareResult.LESS, operand)
 
+    def __ge__(self, operand: object) -> NoReturn:
+        raise TypeError(
+            "conditions have only ==, !=, < and >: write version(key) > 4 instead of >= 5"
+        )
 
-def value(key: bytes, range_end: bytes = b"") -> Target:
+    __le__ = __ge__
+
+    def __bool__(self) -> NoReturn:
+        raise TypeError("a condition needs a comparison, as in when(version(key) > 0)")
+
+
+def value(key: bytes | str, range_end: bytes | str = b"") -> Target:
     """Look at a value; false for a key that does not exist."""
     return Target(CompareTarget.VALUE, key, range_end)
 
 
-def version(key: bytes, range_end: bytes = b"") -> Target:
+def version(key: bytes | str, range_end: bytes | str = b"") -> Target:
     """Look at the number of puts since creation; 0 for a key that does not exist."""
     return Target(CompareTarget.VERSION, key, range_end)
 
 
-def create_revision(key: bytes, range_end: bytes = b"") -> Target:
+def create_revision(key: bytes | str, range_end: bytes | str = b"") -> Target:
     """Look at the revision of creation; 0 for a key that does not exist."""
     return Target(CompareTarget.CREATE, key, range_end)
 
 
-def mod_revision(key: bytes, range_end: bytes = b"") -> Target:
+def mod_revision(key: bytes | str, range_end: bytes | str = b"") -> Target:
     """Look at the revision of the last put; 0 for a key that does not exist."""
     return Target(CompareTarget.MOD, key, range_end)
 
 
-def lease(key: bytes, range_end: bytes = b"") -> Target:
+def lease(key: bytes | str, range_end: bytes | str = b"") -> Target:
     """Look at the attached lease; 0 for none."""
     return Target(CompareTarget.LEASE, key, range_end)
 

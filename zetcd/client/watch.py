@@ -11,7 +11,9 @@ from typing import Self, TypeVar, cast
 
 from msgspec.structs import replace
 
+from zetcd.client.arguments import as_seconds
 from zetcd.client.base import ClientBase
+from zetcd.client.forks import Owner
 from zetcd.client.recipe import CloseWatch, Emit, NextResponse, OpenWatch, Step, StepResult
 from zetcd.client.watch_stream import WatchStream
 from zetcd.errors import DeadlineExceeded, WatchCanceled, ZetcdError
@@ -33,6 +35,7 @@ class Watch:
         """Wrap ``stream`` of the session of ``client``."""
         self._client = client
         self._stream = stream
+        self._owner = Owner()
         #: The response that `events` has begun, and its events that are not read yet.
         self._begun: WatchResponse | None = None
         self._unread: deque[Event] = deque()
@@ -80,16 +83,20 @@ class Watch:
             WatchCompacted: history that the watch still needs is gone.
             ZetcdError: the server ended the watch.
         """
+        self._check_process()
         client, stream = self._client, self._stream
         if self._unread and self._begun is not None:
             rest = replace(self._begun, events=tuple(self._unread))
             self._unread.clear()
             return rest
-        until = float("inf") if timeout is None else time.monotonic() + timeout
+        until = time.monotonic() + as_seconds(timeout)
         while not stream.is_closed:
-            now = client._now()
-            response = client._session.take(stream)
-            client._flush()
+            with client._locked():
+                now = client._now()
+                try:
+                    response = client._session.take(stream)
+                finally:
+                    client._flush()
             if response is not None or now >= until:
                 return response
             client._wait_news(stream, until)
@@ -105,13 +112,14 @@ class Watch:
         while not stream.is_created and stream.error is None:
             if time.monotonic() >= deadline:
                 raise stream.last_error or self._client._session.last_error or DeadlineExceeded()
-            self.wait_news(deadline)
+            self._client._wait_news(stream, deadline, is_opening=True)
         # What ended it after its creation is said behind what came before.
         if stream.error is not None and not stream.is_created:
             raise stream.error
 
     def wait_news(self, until: float) -> None:
         """Return when there is something to read, or at ``until`` (monotonic seconds)."""
+        self._check_process()
         self._client._wait_news(self._stream, until)
 
     def request_progress(self) -> None:
@@ -119,12 +127,20 @@ class Watch:
 
         There is none if the watch is just catching up; ask again.
         """
-        self._client._session.watches.request_progress(self._stream)
-        self._client._flush()
+        self._check_process()
+        with self._client._locked():
+            self._client._session.watches.request_progress(self._stream)
+            self._client._flush()
 
     def close(self) -> None:
-        """End the watch."""
-        self._client._end_watch(self._stream)
+        """End the watch, even while another thread or task waits for it."""
+        if not self._owner.is_parent:
+            with self._client._locked():
+                self._client._end_watch(self._stream)
+
+    def _check_process(self) -> None:
+        if self._owner.is_parent:
+            raise WatchCanceled("the watch was opened before a fork; open it again in this process")
 
 
 class WatchCalls(ClientBase):
@@ -133,8 +149,12 @@ class WatchCalls(ClientBase):
     def open_watch(self, request: WatchCreateRequest, timeout: float | None = None) -> Watch:
         """Begin the watch of ``request`` and wait until the server has it."""
         deadline = self._deadline(timeout)
-        watch = Watch(self, self._session.watch(request, self._now()))
-        self._flush()
+        with self._locked():
+            self._check_open()
+            try:
+                watch = Watch(self, self._session.watch(request, self._now()))
+            finally:
+                self._flush()
         try:
             watch.wait_created(deadline)
         except BaseException:
@@ -144,7 +164,7 @@ class WatchCalls(ClientBase):
 
     def run(self, recipe: Generator[Step, StepResult, R], timeout: float | None = None) -> R:
         """Drive a recipe (`zetcd.client.recipe`) to its end; ``timeout`` None = wait for ever."""
-        deadline = None if timeout is None else time.monotonic() + timeout
+        deadline = None if timeout is None else time.monotonic() + as_seconds(timeout)
         runner = RecipeRunner(self, recipe, deadline)
         try:
             emitted = runner.advance()

@@ -215,6 +215,11 @@ class WatchStream:
         return response
 
     @property
+    def has_news(self) -> bool:
+        """Whether there is a response to take, or the watch has ended."""
+        return bool(self._queue) or self.error is not None or self.is_closed
+
+    @property
     def unread_revision(self) -> Revision:
         """The first revision of which `take` has not returned everything."""
         return self._queue[0][3] if self._queue else self.next_revision

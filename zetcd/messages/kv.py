@@ -188,6 +188,14 @@ class Compare(Message, frozen=True):
     #: The condition must hold for every key in the range.
     range_end: bytes = b""
 
+    def __bool__(self) -> bool:
+        # Python would evaluate ``a and b`` to ``b``, and the transaction would run without ``a``.
+        raise TypeError(
+            "only the cluster can evaluate a condition, so 'and', 'or', 'not', 'if' and chained "
+            "comparisons do not work. Pass conditions that must all hold as separate arguments: "
+            "when(version(key) > 5, version(key) < 10)"
+        )
+
 
 class TxnRequest(Message, frozen=True, tag=4):
     """Compares, then executes one of two lists of operations atomically; etcd reference KV.Txn."""

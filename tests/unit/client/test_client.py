@@ -1,7 +1,7 @@
 from __future__ import annotations
 
 import socket
-import time
+from concurrent.futures import ThreadPoolExecutor
 
 import pytest
 
@@ -140,15 +140,12 @@ def test_a_killed_server_leaves_a_mutation_unknown_and_reads_go_on_elsewhere() -
         ScriptedServer() as second,
         Client([first.endpoint, second.endpoint], timeout=20.0) as client,
     ):
-        begun = time.monotonic()
-        call = client._submit(PutRequest(b"k"), begun + 20.0)
-        while first.received.empty() or first.received.get().type is not FrameType.REQ:
-            client._turn(time.monotonic() + 0.01)
-        first.stop()
-        while not call.is_done:
-            client._turn(begun + 20.0)
+        with ThreadPoolExecutor(1) as pool:
+            call = pool.submit(client.put, b"k")
+            first.expect(FrameType.REQ)
+            first.stop()
         with pytest.raises(UnknownOutcome, match="connection"):
-            call.unwrap()
+            call.result()
         assert client.get(b"k").count == 0
         assert client.endpoint == second.endpoint
 

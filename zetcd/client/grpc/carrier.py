@@ -6,6 +6,7 @@ deadlines keep running. So a thread does all of it, and hands the bytes on throu
 
 from __future__ import annotations
 
+import contextlib
 import select
 import socket
 import ssl
@@ -52,13 +53,17 @@ class Carrier:
 
     def close(self) -> None:
         """End the connection; the thread notices."""
-        self.socket.close()
+        _end(self.socket)
 
     def _run(self) -> None:
-        with self._other:
+        with contextlib.ExitStack() as stack:
+            stack.callback(_end, self._other)
             try:
-                with self._connected() as server:
+                server = self._connected()
+                try:
                     is_http2 = self._carry(server)
+                finally:
+                    _end(server)
                 if not is_http2:
                     hint = "; it may want a certificate (--cert and --key)" if self._tls else ""
                     self._explain(f"it closed the connection without an answer{hint}")
@@ -125,6 +130,12 @@ class Carrier:
                 return is_greeted
             _write(server, outgoing)
             _write(self._other, incoming)
+
+
+def _end(connection: socket.socket) -> None:
+    """Close a socket so that its peer notices, even if a forked child still has a copy of it."""
+    with connection, contextlib.suppress(OSError):
+        connection.shutdown(socket.SHUT_RDWR)
 
 
 def _wait(

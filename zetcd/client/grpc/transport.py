@@ -23,15 +23,17 @@ _READ_BYTES: Final = 1024 * 1024
 class GrpcTransport:
     """At most one connection to an endpoint of the etcd API."""
 
-    def __init__(self, options: ClientOptions) -> None:
-        """Start without a connection.
+    is_edge_triggered = False
+
+    def __init__(self, options: ClientOptions, tls: ssl.SSLContext | None = None) -> None:
+        """Start without a connection; ``tls`` has the certificates of ``options`` if they are already loaded.
 
         Raises:
             InvalidArgument: a file with certificates or keys cannot be used.
         """
-        self._options = options
+        self.options = options
         has_tls = any(each.startswith("https:") for each in options.endpoints)
-        self._tls = tls_context(options.tls) if has_tls else None
+        self._tls = (tls or tls_context(options.tls)) if has_tls else None
         self.number = 0
         self._endpoint = ""
         self._carrier: Carrier | None = None
@@ -42,10 +44,14 @@ class GrpcTransport:
         self._wakeup: tuple[socket.socket, ...] = ()
         self._is_woken = False
 
+    def for_child(self, options: ClientOptions, frames_owed: Callable[[], int]) -> GrpcTransport:
+        """Return a new transport for a forked child, which may have given up the right to read the key file."""
+        return GrpcTransport(options, self._tls)
+
     def open(self, number: int, endpoint: str) -> None:
         """Begin to connect to ``endpoint``, instead of what was connected before."""
         self.shut()
-        options = self._options
+        options = self.options
         address = parse_web_address(endpoint)
         tls = self._tls if address.scheme == "https" else None
         self._carrier = Carrier(address, tls, options.connect_timeout, options.tls.server_name)

@@ -1,0 +1,159 @@
+"""A key that exists while its process lives, and that is written again after it was lost.
+
+Invariant: ``on_lost`` and ``on_restored`` alternate, beginning with ``on_lost``.
+"""
+
+# ruff: noqa: ASYNC109 - a timeout travels with the request, so that the server gives up too
+
+from __future__ import annotations
+
+import contextlib
+import time
+from collections.abc import Callable
+from typing import TYPE_CHECKING, Self
+
+from zetcd.client.arguments import as_bytes, check_function
+from zetcd.client.async_background import AsyncBackground
+from zetcd.client.claims import LeaseClock
+from zetcd.client.log import logger
+from zetcd.client.options import RENEW_RETRY_SECONDS, RENEW_SHARE
+from zetcd.errors import LeaseNotFound, PermissionDenied, RetryClass, ZetcdError
+from zetcd.scalars import LeaseID
+
+if TYPE_CHECKING:
+    from zetcd.client.async_calls import AsyncCalls
+
+
+class AsyncRegistration:
+    """A key with a lease that is renewed in the background; `AsyncClient.register` makes it."""
+
+    def __init__(
+        self,
+        client: AsyncCalls,
+        key: bytes | str,
+        value: bytes | str,
+        *,
+        ttl: int,
+        on_lost: Callable[[], object] | None,
+        on_restored: Callable[[], object] | None,
+    ) -> None:
+        """Start without a lease."""
+        for field, callback in (("on_lost", on_lost), ("on_restored", on_restored)):
+            if callback is not None:
+                check_function(field, callback)
+        self._client = client
+        self.key = as_bytes("key", key)
+        self._value = as_bytes("value", value)
+        self._ttl = ttl
+        self._on_lost = on_lost
+        self._on_restored = on_restored
+        #: The current lease; a registration that returns may have a new one.
+        self.lease_id: LeaseID = 0
+        self._clock = LeaseClock(0.0)
+        self._background = AsyncBackground(f"the registration of {self.key!r}", self._maintain)
+
+    async def __aenter__(self) -> Self:
+        return self
+
+    async def __aexit__(self, *_: object) -> None:
+        await self.close()
+
+    @property
+    def is_registered(self) -> bool:
+        """Whether the lease is within its TTL, and the key existed at the last renewal."""
+        return not self._clock.is_lost
+
+    async def close(self) -> None:
+        """Delete the key; if the cluster cannot be reached, it expires. A forked child leaves the key alone."""
+        if self._background.owner.is_parent or self._background.is_stopped:
+            return
+        await self._background.stop()
+        self._clock.give_up()
+        await self._revoke()
+
+    async def _open(self, timeout: float | None) -> Self:
+        try:
+            await self._register(timeout)
+        except ZetcdError as error:
+            if self.lease_id and error.retry is RetryClass.NEVER:
+                await self._revoke()
+            raise
+        self._background.start()
+        return self
+
+    async def _revoke(self) -> None:
+        try:
+            with contextlib.suppress(LeaseNotFound):
+                await self._client.lease_revoke(self.lease_id)
+        except ZetcdError as error:
+            logger().warning("the key %r stays until its lease expires: %s", self.key, error)
+
+    async def _register(self, timeout: float | None) -> None:
+        """Write the key. The last lease is used again if it lives, so that failed attempts leave no leases."""
+        client, begun = self._client, time.monotonic()
+        if self.lease_id:
+            try:
+                await client.keep_alive_once(self.lease_id, timeout=timeout)
+            except LeaseNotFound:
+                self.lease_id = 0
+        if not self.lease_id:
+            grant = await client.lease_grant(self._ttl, timeout=timeout)
+            self.lease_id, self._ttl = grant.id, grant.ttl
+        await client.put(self.key, self._value, lease=self.lease_id, timeout=timeout)
+        self._clock = LeaseClock(begun + self._ttl)
+
+    def _is_wanted(self) -> bool:
+        return not self._background.is_stopped and not self._client.is_closed
+
+    async def _maintain(self) -> None:
+        while self._is_wanted():
+            await self._renew_until_lost()
+            self._report("lost", self._on_lost)
+            await self._restore()
+            self._report("restored", self._on_restored)
+
+    async def _renew_until_lost(self) -> None:
+        pause = self._ttl * RENEW_SHARE
+        while self.is_registered:
+            await self._background.pause(pause)
+            if not self._is_wanted():
+                return
+            try:
+                await self._renew()
+                pause = self._ttl * RENEW_SHARE
+            except LeaseNotFound:
+                self._clock.gone()
+            except ZetcdError:
+                pause = RENEW_RETRY_SECONDS
+
+    async def _renew(self) -> None:
+        client, begun = self._client, time.monotonic()
+        timeout = min(self._ttl * RENEW_SHARE, client.options.timeout)
+        renewal = await client.keep_alive_once(self.lease_id, timeout=timeout)
+        self._clock.renewed(begun + renewal.ttl)
+        # A deletion or a restore can take the key and leave the lease. The user may be allowed only to write.
+        with contextlib.suppress(PermissionDenied):
+            if not (await client.get(self.key, count_only=True, timeout=timeout)).count:
+                self._clock.give_up()
+
+    async def _restore(self) -> None:
+        while self._is_wanted():
+            try:
+                await self._register(None)
+                return
+            except ZetcdError as error:
+                logger().info("cannot register %r yet: %s", self.key, error)
+            await self._background.pause(RENEW_RETRY_SECONDS)
+
+    def _report(self, change: str, callback: Callable[[], object] | None) -> None:
+        if not self._is_wanted():
+            return
+        logger().warning("the registration of %r is %s", self.key, change)
+        try:
+            if callback is not None:
+                callback()
+        except Exception:  # noqa: BLE001 - the application's mistake must not end the renewals
+            logger().exception("on_%s of the registration of %r failed", change, self.key)
+
+
+__all__ = ["AsyncRegistration"]

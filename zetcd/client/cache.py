@@ -1,0 +1,214 @@
+"""A local copy of a prefix that keeps itself current.
+
+The copy lists the prefix, and then watches it for as long as that connection lasts. On a new connection it lists
+again: a restored cluster can reuse both its id and its revisions, so a resumed watch could not notice the restore.
+
+Invariant: readers see the prefix as it was at one revision, never a part of a transaction.
+"""
+
+# Made from async_cache.py by tools/synchronous.py: change that file.
+
+from __future__ import annotations
+
+import contextlib
+import random
+import threading
+from collections.abc import ItemsView, Iterator, Mapping, ValuesView
+from typing import TYPE_CHECKING, Final, Self, TypeVar, overload
+
+from zetcd.client.arguments import as_bytes
+from zetcd.client.background import Background
+from zetcd.client.connection import Connection, doubling_pause
+from zetcd.client.log import logger
+from zetcd.client.requests import prefix_range
+from zetcd.errors import NotConnected, ZetcdError
+from zetcd.messages.client import NEED_LEADER
+from zetcd.messages.kv import EventType
+from zetcd.messages.watch import WatchResponse
+from zetcd.scalars import Revision
+
+if TYPE_CHECKING:
+    from zetcd.client.calls import Calls
+    from zetcd.client.watch import Watch
+
+T = TypeVar("T")
+
+#: Keys that one request lists, so that a large prefix needs no longer timeout than a small one.
+PAGE_KEYS: Final = 2_000
+#: How often an idle copy checks whether it was closed or its connection has changed.
+_CHECK_SECONDS: Final = 0.25
+
+
+class PrefixCache(Mapping[bytes, bytes]):
+    """A read-only mapping of whole keys to their values; `Client.cache_prefix` makes it."""
+
+    def __init__(self, client: Calls, prefix: bytes | str, timeout: float | None) -> None:
+        """Start empty and disconnected."""
+        self._client = client
+        self._prefix = as_bytes("prefix", prefix)
+        self._timeout = timeout
+        self._mutex = threading.RLock()
+        self._values: dict[bytes, bytes] = {}
+        self._revision: Revision = 0
+        #: The response that is being applied. A child that is forked meanwhile applies it again.
+        self._applying: WatchResponse | None = None
+        #: The watch that follows the last listing, and the connection of both.
+        self._watch: Watch | None = None
+        self._connection: Connection | None = None
+        self._background = Background(f"the cache of {self._prefix!r}", self._keep_current)
+
+    def __enter__(self) -> Self:
+        return self
+
+    def __exit__(self, *_: object) -> None:
+        self.close()
+
+    def __getitem__(self, key: bytes | str) -> bytes:
+        with self._locked():
+            return self._values[as_bytes("key", key)]
+
+    def __len__(self) -> int:
+        with self._locked():
+            return len(self._values)
+
+    def __iter__(self) -> Iterator[bytes]:
+        return iter(self.copy())
+
+    @overload
+    def get(self, key: bytes | str, /) -> bytes | None: ...
+
+    @overload
+    def get(self, key: bytes | str, /, default: T) -> bytes | T: ...
+
+    def get(self, key: bytes | str, /, default: T | None = None) -> bytes | T | None:
+        """Return the value of a key, or ``default`` if it does not exist."""
+        with self._locked():
+            return self._values.get(as_bytes("key", key), default)
+
+    def copy(self) -> dict[bytes, bytes]:
+        """Return all keys and values of one revision, as a dictionary that does not change."""
+        with self._locked():
+            return self._values.copy()
+
+    def items(self) -> ItemsView[bytes, bytes]:
+        """Return the items of `copy`."""
+        return self.copy().items()
+
+    def values(self) -> ValuesView[bytes]:
+        """Return the values of `copy`."""
+        return self.copy().values()
+
+    @property
+    def revision(self) -> Revision:
+        """The revision at which the prefix had this content. It goes back only after a restore."""
+        with self._locked():
+            return self._revision
+
+    @property
+    def is_connected(self) -> bool:
+        """Whether changes are arriving. Otherwise the cache keeps its last content."""
+        with self._locked():
+            return self._watch is not None and self._is_on_connection()
+
+    def close(self) -> None:
+        """Stop following the prefix; the last content stays readable."""
+        self._background.stop()
+        self._end_watch()
+
+    def _locked(self) -> threading.RLock:
+        if self._background.owner.is_parent:
+            self._background.restart_in_child(self._leave_parent)
+        return self._mutex
+
+    def _leave_parent(self) -> None:
+        """Catch up before a child's first read, which may come long after the fork."""
+        self._mutex, self._watch = threading.RLock(), None
+        if self._applying is not None:
+            self._apply(self._applying)
+        if self._is_wanted():
+            with contextlib.suppress(ZetcdError):
+                self._connect()
+
+    def _open(self) -> Self:
+        self._connect()
+        self._background.start()
+        return self
+
+    def _is_wanted(self) -> bool:
+        return not self._background.is_stopped and not self._client.is_closed
+
+    def _is_on_connection(self) -> bool:
+        connection = self._client._session.connection
+        return self._is_wanted() and connection is not None and connection is self._connection
+
+    def _keep_current(self) -> None:
+        options, failures, rng = self._client.options, 0, random.Random()  # noqa: S311 - jitter
+        while self._is_wanted():
+            try:
+                watch = self._watch or self._connect()
+                failures = 0
+                self._follow(watch)
+            except ZetcdError as error:
+                if not failures and self._is_wanted():
+                    logger().warning("the cache of %r is disconnected: %s", self._prefix, error)
+                failures += 1
+            finally:
+                self._end_watch()
+            self._background.pause(
+                doubling_pause(rng, options.reconnect_pause, options.reconnect_pause_max, failures)
+            )
+
+    def _connect(self) -> Watch:
+        """List the prefix, and return a watch of all later changes."""
+        values, revision = self._list()
+        with self._mutex:
+            self._values, self._revision = values, revision
+        welcome = self._client._session.welcome
+        self._watch = watch = self._client.watch_prefix(
+            self._prefix,
+            start_revision=revision + 1,
+            need_leader=welcome is not None and NEED_LEADER in welcome.features,
+            timeout=self._timeout,
+        )
+        return watch
+
+    def _list(self) -> tuple[dict[bytes, bytes], Revision]:
+        client, timeout = self._client, self._timeout
+        start, end = prefix_range(self._prefix)
+        page = client.range(start, end, limit=PAGE_KEYS, timeout=timeout)
+        self._connection, revision = client._session.connection, page.header.revision
+        values = {each.key: each.value for each in page.kvs}
+        while page.more:
+            start = page.kvs[-1].key + b"\0"
+            page = client.range(start, end, limit=PAGE_KEYS, revision=revision, timeout=timeout)
+            if not self._is_on_connection():
+                raise NotConnected("the connection ended while the prefix was listed")
+            values.update((each.key, each.value) for each in page.kvs)
+        return values, revision
+
+    def _follow(self, watch: Watch) -> None:
+        while True:
+            response = watch.next(_CHECK_SECONDS)
+            if not self._is_on_connection():
+                return
+            if response is not None:
+                self._apply(response)
+
+    def _apply(self, response: WatchResponse) -> None:
+        with self._mutex:
+            self._applying = response
+            for event in response.events:
+                if event.type is EventType.PUT:
+                    self._values[event.kv.key] = event.kv.value
+                else:
+                    self._values.pop(event.kv.key, None)
+            self._revision = max(self._revision, response.header.revision)
+            self._applying = None
+
+    def _end_watch(self) -> None:
+        watch, self._watch = self._watch, None
+        if watch is not None:
+            watch.close()
+
+
+__all__ = ["PrefixCache"]

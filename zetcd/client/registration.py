@@ -1,0 +1,159 @@
+"""A key that exists while its process lives, and that is written again after it was lost.
+
+Invariant: ``on_lost`` and ``on_restored`` alternate, beginning with ``on_lost``.
+"""
+
+# Made from async_registration.py by tools/synchronous.py: change that file.
+
+from __future__ import annotations
+
+import contextlib
+import time
+from collections.abc import Callable
+from typing import TYPE_CHECKING, Self
+
+from zetcd.client.arguments import as_bytes, check_function
+from zetcd.client.background import Background
+from zetcd.client.claims import LeaseClock
+from zetcd.client.log import logger
+from zetcd.client.options import RENEW_RETRY_SECONDS, RENEW_SHARE
+from zetcd.errors import LeaseNotFound, PermissionDenied, RetryClass, ZetcdError
+from zetcd.scalars import LeaseID
+
+if TYPE_CHECKING:
+    from zetcd.client.calls import Calls
+
+
+class Registration:
+    """A key with a lease that is renewed in the background; `Client.register` makes it."""
+
+    def __init__(
+        self,
+        client: Calls,
+        key: bytes | str,
+        value: bytes | str,
+        *,
+        ttl: int,
+        on_lost: Callable[[], object] | None,
+        on_restored: Callable[[], object] | None,
+    ) -> None:
+        """Start without a lease."""
+        for field, callback in (("on_lost", on_lost), ("on_restored", on_restored)):
+            if callback is not None:
+                check_function(field, callback)
+        self._client = client
+        self.key = as_bytes("key", key)
+        self._value = as_bytes("value", value)
+        self._ttl = ttl
+        self._on_lost = on_lost
+        self._on_restored = on_restored
+        #: The current lease; a registration that returns may have a new one.
+        self.lease_id: LeaseID = 0
+        self._clock = LeaseClock(0.0)
+        self._background = Background(f"the registration of {self.key!r}", self._maintain)
+
+    def __enter__(self) -> Self:
+        return self
+
+    def __exit__(self, *_: object) -> None:
+        self.close()
+
+    @property
+    def is_registered(self) -> bool:
+        """Whether the lease is within its TTL, and the key existed at the last renewal."""
+        return not self._clock.is_lost
+
+    def close(self) -> None:
+        """Delete the key; if the cluster cannot be reached, it expires. A forked child leaves the key alone."""
+        if self._background.owner.is_parent or self._background.is_stopped:
+            return
+        self._background.stop()
+        self._clock.give_up()
+        self._revoke()
+
+    def _open(self, timeout: float | None) -> Self:
+        try:
+            self._register(timeout)
+        except ZetcdError as error:
+            if self.lease_id and error.retry is RetryClass.NEVER:
+                self._revoke()
+            raise
+        self._background.start()
+        return self
+
+    def _revoke(self) -> None:
+        try:
+            with contextlib.suppress(LeaseNotFound):
+                self._client.lease_revoke(self.lease_id)
+        except ZetcdError as error:
+            logger().warning("the key %r stays until its lease expires: %s", self.key, error)
+
+    def _register(self, timeout: float | None) -> None:
+        """Write the key. The last lease is used again if it lives, so that failed attempts leave no leases."""
+        client, begun = self._client, time.monotonic()
+        if self.lease_id:
+            try:
+                client.keep_alive_once(self.lease_id, timeout=timeout)
+            except LeaseNotFound:
+                self.lease_id = 0
+        if not self.lease_id:
+            grant = client.lease_grant(self._ttl, timeout=timeout)
+            self.lease_id, self._ttl = grant.id, grant.ttl
+        client.put(self.key, self._value, lease=self.lease_id, timeout=timeout)
+        self._clock = LeaseClock(begun + self._ttl)
+
+    def _is_wanted(self) -> bool:
+        return not self._background.is_stopped and not self._client.is_closed
+
+    def _maintain(self) -> None:
+        while self._is_wanted():
+            self._renew_until_lost()
+            self._report("lost", self._on_lost)
+            self._restore()
+            self._report("restored", self._on_restored)
+
+    def _renew_until_lost(self) -> None:
+        pause = self._ttl * RENEW_SHARE
+        while self.is_registered:
+            self._background.pause(pause)
+            if not self._is_wanted():
+                return
+            try:
+                self._renew()
+                pause = self._ttl * RENEW_SHARE
+            except LeaseNotFound:
+                self._clock.gone()
+            except ZetcdError:
+                pause = RENEW_RETRY_SECONDS
+
+    def _renew(self) -> None:
+        client, begun = self._client, time.monotonic()
+        timeout = min(self._ttl * RENEW_SHARE, client.options.timeout)
+        renewal = client.keep_alive_once(self.lease_id, timeout=timeout)
+        self._clock.renewed(begun + renewal.ttl)
+        # A deletion or a restore can take the key and leave the lease. The user may be allowed only to write.
+        with contextlib.suppress(PermissionDenied):
+            if not (client.get(self.key, count_only=True, timeout=timeout)).count:
+                self._clock.give_up()
+
+    def _restore(self) -> None:
+        while self._is_wanted():
+            try:
+                self._register(None)
+                return
+            except ZetcdError as error:
+                logger().info("cannot register %r yet: %s", self.key, error)
+            self._background.pause(RENEW_RETRY_SECONDS)
+
+    def _report(self, change: str, callback: Callable[[], object] | None) -> None:
+        if not self._is_wanted():
+            return
+        logger().warning("the registration of %r is %s", self.key, change)
+        try:
+            if callback is not None:
+                callback()
+        except Exception:  # noqa: BLE001 - the application's mistake must not end the renewals
+            logger().exception("on_%s of the registration of %r failed", change, self.key)
+
+
+__all__ = ["Registration"]

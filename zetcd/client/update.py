@@ -1,0 +1,51 @@
+"""Compare-and-swap of one key, repeated until no other writer comes between its read and its write.
+
+Invariant: the function is called again only after the cluster has said that its last result was not written.
+A value that equals the result proves nothing, since two writers that increment a counter compute the same one.
+"""
+
+# Made from async_update.py by tools/synchronous.py: change that file.
+
+from __future__ import annotations
+
+import random
+import time
+from collections.abc import Callable
+from typing import TYPE_CHECKING
+
+from zetcd.client.arguments import as_bytes, check_function
+from zetcd.client.connection import answer_seconds, doubling_pause
+from zetcd.client.requests import put
+from zetcd.client.txn import mod_revision
+from zetcd.errors import DeadlineExceeded, RetryClass
+
+if TYPE_CHECKING:
+    from zetcd.client.calls import Calls
+
+
+def compare_and_swap(
+    client: Calls,
+    key: bytes | str,
+    function: Callable[[bytes | None], bytes | str],
+    deadline: float,
+) -> bytes:
+    """Do the work of `Client.update` by ``deadline`` (monotonic seconds)."""
+    check_function("function", function)
+    options, rng = client.options, random.SystemRandom()
+    last_start = deadline - answer_seconds(deadline - time.monotonic())
+    conflicts = 0
+    while time.monotonic() < last_start:
+        found = (client.get(key, timeout=deadline - time.monotonic())).kvs
+        result = as_bytes("the result of function", function(found[0].value if found else None))
+        if time.monotonic() >= last_start:
+            break
+        txn = client.txn().when(mod_revision(key) == (found[0].mod_revision if found else 0))
+        txn.then(put(key, result, ignore_lease=bool(found)))
+        if (txn.commit(deadline - time.monotonic())).succeeded:
+            return result
+        pause = doubling_pause(rng, options.retry_pause, options.retry_pause_max, conflicts)
+        conflicts += 1
+        client.wait(min(pause, last_start - time.monotonic()))
+    error = DeadlineExceeded(f"{key!r} was not updated; conflicts with other writers: {conflicts}")
+    error.retry = RetryClass.SAFE
+    raise error
