@@ -5,7 +5,7 @@ fail-over and the positions of watches. So each of its frames becomes a call of 
 answer a frame.
 
     HELLO               Authenticate, if there is a user without a token → RES of request 0, which has the token;
-                        then Status, which says who answers → WELCOME. PONG says that the log-in has reached a server
+                        then Status, which says who answers → WELCOME
     REQ                 the method of `methods.METHODS` → RES or ERR
     REQ of a snapshot   the next messages of one Maintenance.Snapshot → RES
     WATCH               a Watch call for each stream
@@ -350,10 +350,13 @@ class Translation:
                 self._on_event(event)
             except ValueError as error:
                 self._leave(f"the server's answer is not protobuf: {error}")
-        if data and len(self._calls) == 1 and _Greeting(AUTHENTICATE) in self._calls.values():
-            self._frames.append(pack_frame(FrameType.PONG, 0))
         self._leave_when_settled()
         return self.take_frames()
+
+    @property
+    def is_logging_in(self) -> bool:
+        """Whether the session cannot begin before a log-in is answered."""
+        return next(iter(self._calls.values()), None) == _Greeting(AUTHENTICATE)
 
     @property
     def has_frames(self) -> bool:

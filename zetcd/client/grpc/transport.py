@@ -16,6 +16,7 @@ from zetcd.client.transport import not_connected
 from zetcd.client.web import TlsOptions, parse_web_address
 from zetcd.errors import InvalidArgument
 from zetcd.http2.codes import ConnectionFault
+from zetcd.messages.client import FrameType, pack_frame
 
 _READ_BYTES: Final = 1024 * 1024
 
@@ -109,6 +110,9 @@ class GrpcTransport:
             self._fault = f"it broke HTTP/2: {error.reason}"
             return []
         self._flush()
+        if data and self._translation.is_logging_in:
+            # The session can then tell a log-in without a quorum from a server that is down.
+            frames.append(pack_frame(FrameType.PONG, 0))
         if self._carrier.is_hopeless and self._is_over():
             frames.append(not_connected(f"{self._endpoint}: {self._carrier.reason}"))
         return frames
