@@ -211,3 +211,17 @@ def test_whoever_logs_in_later_is_who_the_session_speaks_for() -> None:
     dialogue.refuse(again.request_id, InvalidAuthToken())
     token_given(dialogue, "two")
     assert answered(dialogue, call)
+
+
+@pytest.mark.parametrize("scheme", ["tcp", "http"])
+def test_a_log_in_without_an_answer_names_the_member_that_was_reached(scheme) -> None:
+    dialogue = Dialogue((f"{scheme}://a:1", f"{scheme}://b:1"), user="al", password="pw")
+    call = dialogue.call(PUT)
+    if scheme == "tcp":
+        dialogue.connect()
+    else:
+        dialogue.feed(FrameType.PONG)
+    dialogue.lose()
+    dialogue.wait(6)
+    assert "log-in" in call.error.text
+    assert call.error.detail.startswith(f"{scheme}://a:1")

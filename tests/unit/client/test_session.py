@@ -12,6 +12,7 @@ from zetcd.errors import (
     NotCapable,
     NotConnected,
     NotLeader,
+    RateLimited,
     RequestTooLarge,
     SessionExpired,
     Timeout,
@@ -204,6 +205,20 @@ def test_a_call_that_was_refused_until_its_deadline_says_why() -> None:
         dialogue.wait(0.02)
     with pytest.raises(NoLeader):
         call.unwrap()
+
+
+@pytest.mark.parametrize("timeout", [0.5, 1, 2, 3, 5])
+def test_a_refused_write_is_not_sent_again_too_late_for_an_answer(timeout) -> None:
+    dialogue = ready()
+    call = dialogue.call(PUT, timeout)
+    while not call.is_done:
+        for request in dialogue.sent():
+            if request.type is FrameType.REQ:
+                # A member delays its refusal by up to half of the time left, and the network adds to that.
+                dialogue.wait(request.deadline_ms / 2000 + timeout / 25)
+                dialogue.refuse(request.request_id, RateLimited())
+        dialogue.wait(0.001)
+    assert isinstance(call.error, RateLimited)
 
 
 def test_a_mutation_with_an_unknown_outcome_is_never_sent_again() -> None:

@@ -201,9 +201,9 @@ class Limits:
         size = max(pending.body_bytes, REFUSED_BYTES_MIN)
         if self._refused_bytes + size > REFUSED_BYTES_MAX:
             raise empty.refusal(now)
-        seconds = min(
-            empty.refusal_seconds(amount, self.refused_count), (pending.deadline - now) / 2
-        )
+        # A refusal that came after the client's deadline would look like an unknown outcome.
+        deadline = min(pending.deadline, pending.client_deadline or pending.deadline)
+        seconds = min(empty.refusal_seconds(amount, self.refused_count), (deadline - now) / 2)
         heappush(self._refusals, (now + seconds, self.refused_count, pending, empty))
         self._refused_bytes += size
         empty.refusals_count += 1
