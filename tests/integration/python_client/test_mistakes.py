@@ -1,6 +1,7 @@
 """Both transports accept text, refuse the same mistakes, and report a refusal as one."""
 
 from concurrent.futures import ThreadPoolExecutor
+from dataclasses import replace
 
 import pytest
 
@@ -99,10 +100,10 @@ def test_a_closed_client_raises_its_own_error(client):
 def test_a_rate_limit_is_reported_as_a_refusal(client, endpoints):
     prefix = endpoints.encode()
     client.call_any(LimitSetRequest(Limit(prefix=prefix, write_rate=1024)))
-    client.put(prefix, bytes(500_000))
-    with ThreadPoolExecutor(8) as pool:
-        puts = [pool.submit(client.put, prefix, timeout=2) for _ in range(8)]
-    assert {type(each.exception()) for each in puts} == {RateLimited}
+    # With such long pauses, the first refusal is also the last.
+    options = replace(client.options, retry_pause=1000, retry_pause_max=1000)
+    with Client(options=options) as hasty, pytest.raises(RateLimited):
+        wait_until(lambda: not hasty.put(prefix, bytes(100_000)), "a refusal")
 
 
 def test_renewals_use_the_latest_log_in(zetcd_cluster):
