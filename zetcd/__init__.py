@@ -3,7 +3,7 @@
 Programs
     commands       `zetcd`, which `__main__` starts too     ctl    `zetcdctl`
     client         the Python client                        utl    `zetcdutl`
-    operator       the Kubernetes operator
+    operator       the Kubernetes operator                  testing  clusters for applications' tests
     backup         the engine of `zetcd backup`             offline  work on a stopped member's files
     standby        follows another cluster, and takes over from it
     setup          `zetcd init` and `join`: keys, configuration and units of a machine
