@@ -13,6 +13,7 @@ Invariants
 
 Files
     `serving` is the rule for whether a member may answer; the gateways and probes ask it too.
+    `aside` decides when a member that lags sends its clients to the others.
     `verdict` has the result, which is also the JSON. `roster` finds the state of each member, `findings` what
     is wrong and what to do, `assessment` the conclusion. `text` writes a verdict for people, in `words`. `replacement`
     finds the next step of replacing a member. `recent` keeps the last minutes of a counter.

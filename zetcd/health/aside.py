@@ -134,9 +134,9 @@ class AsideRule:
         if progress.waits_for_disk and not progress.is_computing:
             self._disk_seconds += seconds
         if not self.lag:
-            self._judge_delay()
+            self._check_delay()
 
-    def _judge_delay(self) -> None:
+    def _check_delay(self) -> None:
         if self._is_catching_up:
             if self.behind_seconds >= _CATCH_UP_FACTOR * self._patience_seconds:
                 self.lag, self._probation_seconds = CATCHING_UP, 0.0

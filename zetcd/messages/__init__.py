@@ -39,7 +39,7 @@ The map (sender → receiver: messages)
 
 Files
     A module for each family: `client`, `kv`, `lease`, `watch`, `auth`, `limits`, `cluster`, `raft`, `storage`,
-    `damage`, `digest`, `fence`, `snapshot`, `standby`, `node`, `health`, `browse`, `top`.
+    `damage`, `digest`, `fence`, `snapshot`, `standby`, `node`, `health`, `aside`, `browse`, `top`.
     `base` has the shape that all share, `codec` the registry of tags, and
     `request_text` shows a request in a log without its values.
 

@@ -13,6 +13,7 @@ How it works
     peers           who the other members are, and where
     versions        which version each of them runs
     liveness        asks whether wal and apply answer, and tells the core
+    aside           tells the gateways when this member lags, so that they send clients elsewhere
     log_release     how much of the log may be deleted
     new_log         logs which members a member without a leader waits for
     history_log     logs the histories that have met; stops a member that must yield

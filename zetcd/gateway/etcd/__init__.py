@@ -48,6 +48,7 @@ Files
     key_messages    writes keys, events and the operations of transactions
     large_responses translates long lists in slices
     waiting_calls   calls that wait until the gateway has room
+    turning_away    refuses a call so that its client repeats it at another member
     proto           etcd's protobuf messages
 
 Limits
