@@ -64,7 +64,7 @@ class StoreMoves:
         self.is_in_memory = placement.places.is_in_memory()
         self.budget = placement.budget(placement.held_bytes())
         self._next_copy = 0.0
-        #: The store has just left memory, perhaps only because it did not fit twice.
+        #: A copy went to the disk, perhaps only because two files did not fit, or a compaction had not ended.
         self._may_return = False
         self._log: structlog.stdlib.BoundLogger = structlog.get_logger()
 
@@ -93,7 +93,8 @@ class StoreMoves:
         if failure:
             self._next_copy = now + _RETRY_SECONDS
         else:
-            self._may_return = self._has_moved() and not self.is_in_memory
+            self._note_place()
+            self._may_return = not self.is_in_memory
 
     def _leave_at_once(self, held: int) -> None:
         if self._store.is_defragmenting:
@@ -108,12 +109,11 @@ class StoreMoves:
         )
         self._store.reopen_after(self._placement.move_to_disk)
         self._on_replaced()
-        self._has_moved()
+        self._note_place()
 
-    def _has_moved(self) -> bool:
+    def _note_place(self) -> None:
         was_in_memory, self.is_in_memory = self.is_in_memory, self._placement.places.is_in_memory()
         if was_in_memory and not self.is_in_memory:
             self._log.warning("the store has moved to the disk: a slow disk now delays calls")
         elif self.is_in_memory and not was_in_memory:
             self._log.info("the store has moved into memory")
-        return was_in_memory != self.is_in_memory

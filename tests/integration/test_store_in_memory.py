@@ -1,0 +1,202 @@
+"""The store of a real member: in memory while it fits, on the disk otherwise, and saved when the member stops."""
+
+from __future__ import annotations
+
+import contextlib
+import os
+import random
+import shutil
+import subprocess
+import sys
+from collections.abc import Iterator
+from pathlib import Path
+
+import pytest
+
+from tests.integration.cluster import PATIENCE_SECONDS, Cluster, Node, wait_until
+from tests.integration.devices import DeviceCluster
+from tests.integration.stores import store_home
+from tests.robustness.faults.mounts import Tmpfs, mount_missing
+from zetcd.client import Client
+from zetcd.config.sections import MIB
+from zetcd.errors import ZetcdError
+from zetcd.runtime.lmdb.memory_budget import reserve_bytes
+from zetcd.utl.main import run
+
+pytestmark = [pytest.mark.integration, pytest.mark.timeout(300)]
+
+
+def place(node: Node) -> str:
+    return node.actor("apply-0").facts.get("store", "")
+
+
+def client_of(node: Node) -> Client:
+    return Client(node.endpoint, timeout=PATIENCE_SECONDS)
+
+
+def value(number: int) -> bytes:
+    return random.Random(number).randbytes(MIB)
+
+
+def fill(client: Client, numbers: range) -> None:
+    for number in numbers:
+        client.put(b"%04d" % number, value(number))
+
+
+def assert_filled(client: Client, count: int) -> None:
+    for number in range(count):
+        assert client.get(b"%04d" % number).kvs[0].value == value(number)
+
+
+def findings(node: Node) -> list[str]:
+    status = node.status()
+    return [each.code for each in status.verdict.findings] if status else []
+
+
+class Cgroup:
+    """A memory cgroup below that of the tests."""
+
+    def __init__(self) -> None:
+        lines = [each.split(":", 2) for each in Path("/proc/self/cgroup").read_text().splitlines()]
+        own = {controller: name for _, controller, name in lines}
+        controller = "memory" if "memory" in own else ""
+        self.path = Path(f"/sys/fs/cgroup/{controller}{own[controller]}/zetcd-test-{os.getpid()}")
+        self._limit = self.path / ("memory.limit_in_bytes" if controller else "memory.max")
+        self._events = self.path / ("memory.oom_control" if controller else "memory.events")
+
+    def limit(self, size: int) -> None:
+        self._limit.write_text(str(size))
+
+    def add(self, pid: int) -> None:
+        (self.path / "cgroup.procs").write_text(str(pid))
+
+    def try_removal(self) -> bool:
+        with contextlib.suppress(OSError):
+            self.path.rmdir()
+        return not self.path.exists()
+
+    def has_killed(self) -> bool:
+        return "oom_kill 0" not in self._events.read_text()
+
+
+@pytest.fixture
+def limited(tmp_path: Path) -> Iterator[tuple[Node, Cgroup]]:
+    """A member whose limit leaves its store about 60 MiB."""
+    small = f"[raft]\nlog-tail-bytes-max = {MIB}\ninflight-bytes-max = {8 * MIB}\nunstable-bytes-max = {8 * MIB}\n"
+    cluster = Cluster(tmp_path, 1, f"{small}[gateway]\nread-memory-bytes-max = {16 * MIB}")
+    (node,), group = cluster.nodes, Cgroup()
+    with contextlib.ExitStack() as stack:
+        try:
+            group.path.mkdir()
+            stack.callback(wait_until, group.try_removal, "the cgroup is empty")
+            group.limit(reserve_bytes(node.config) + 320 * MIB)
+        except OSError:
+            pytest.skip("this system delegates no memory cgroup")
+        stack.callback(cluster.kill_all)
+        node.start()
+        group.add(node.process.pid)
+        wait_until(lambda: node.is_serving() and place(node) == "memory", "it serves from memory")
+        yield node, group
+
+
+def test_a_store_that_outgrows_a_memory_limit_moves_to_the_disk(limited) -> None:
+    node, group = limited
+    before = node.actors()
+    with client_of(node) as client:
+        fill(client, range(130))
+        assert_filled(client, 130)
+        assert place(node) == "disk"
+        wait_until(lambda: "store-on-disk" in findings(node), "the verdict says so")
+
+        client.compact(client.delete_prefix(b"0").header.revision)
+        fill(client, range(2))
+        client.defragment()
+        wait_until(lambda: place(node) == "memory", "a small store returns")
+        assert_filled(client, 2)
+    assert node.actors() == before
+    assert not group.has_killed()
+
+
+def test_an_idle_store_gives_way_to_a_process_that_needs_the_memory(limited) -> None:
+    node, group = limited
+    before = node.actors()
+    program = f"input(); held = b'x' * {140 * MIB}; import sys; sys.stdin.read()"
+    with client_of(node) as client:
+        fill(client, range(35))
+        assert place(node) == "memory"
+        with subprocess.Popen(
+            [sys.executable, "-c", program], stdin=subprocess.PIPE, bufsize=0
+        ) as other:
+            group.add(other.pid)
+            other.stdin.write(b"\n")
+            wait_until(lambda: place(node) == "disk", "the store has moved")
+        fill(client, range(35, 37))
+        assert_filled(client, 37)
+    assert node.actors() == before
+    assert not group.has_killed()
+
+
+def test_a_full_tmpfs_is_neither_damage_nor_an_alarm(tmp_path: Path) -> None:
+    if missing := mount_missing():
+        pytest.skip(missing)
+    setting = f'[apply]\nstore-location = "{tmp_path}/memory"'
+    with (
+        contextlib.closing(Tmpfs(tmp_path / "memory", 16 * MIB)),
+        Cluster(tmp_path, 1, setting) as cluster,
+    ):
+        (node,) = cluster.nodes
+        with client_of(node) as client:
+            fill(client, range(2))
+            with pytest.raises(OSError, match="No space"):
+                (tmp_path / "memory/filler").write_bytes(bytes(16 * MIB))
+            # Its outcome is unknown if apply meets the full tmpfs before it has read its budget.
+            with contextlib.suppress(ZetcdError):
+                fill(client, range(2, 3))
+            wait_until(lambda: place(node) == "disk", "the store has moved")
+            fill(client, range(3, 4))
+            assert_filled(client, 4)
+        assert "damage found" not in node.log()
+
+
+def test_tools_find_the_store_after_a_kill_and_a_stop_leaves_nothing_in_memory(
+    tmp_path: Path, capsys
+) -> None:
+    with Cluster(tmp_path, 1) as cluster:
+        (node,) = cluster.nodes
+        with client_of(node) as client:
+            fill(client, range(1))
+        node.kill()
+        saved, directory = node.data_dir / "db/data.mdb", ("--data-dir", str(node.data_dir))
+        assert run(["export", str(tmp_path / "kept.db"), *directory]) == 0
+        assert "rebuilt" not in "".join(capsys.readouterr())
+        assert not saved.exists()
+
+        shutil.copytree(node.data_dir, tmp_path / "copy", ignore=shutil.ignore_patterns("run"))
+        assert run(["export", str(tmp_path / "copy.db"), "--data-dir", str(tmp_path / "copy")]) == 0
+        assert "rebuilt" in "".join(capsys.readouterr())
+
+        assert run(["defrag", *directory]) == 0
+        assert saved.exists()
+        node.start_serving()
+        in_memory = store_home(node.config)
+        assert node.stop() == 0
+        assert not in_memory.parent.exists()
+
+        with saved.open("r+b") as file:
+            file.seek(-100, os.SEEK_END)
+            file.write(b"damage")
+        node.start_serving()
+        assert "does not have the checksum that it was saved with" in node.log()
+        with client_of(node) as client:
+            assert_filled(client, 1)
+
+
+def test_a_defragmentation_needs_no_disk(tmp_path: Path) -> None:
+    with DeviceCluster(tmp_path, 1) as cluster, client_of(cluster.nodes[0]) as client:
+        fill(client, range(3))
+        cluster.nodes[0].device.freeze()
+        try:
+            client.defragment()
+            assert_filled(client, 3)
+        finally:
+            cluster.nodes[0].device.heal()
