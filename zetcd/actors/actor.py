@@ -1,7 +1,8 @@
 """The loop that every actor runs: poll, drain at most N, decide once, do the effects, repeat.
 
-Batching under load and one fsync per batch fall out of this loop. An exception that leaves it is logged and
-ends the process; the supervisor decides what then. `zetcd.defects` keeps that of one client from getting here.
+This loop is what produces batching under load, and one fsync per batch. An exception that escapes it is logged and
+ends the process, and the supervisor decides what happens next. `zetcd.defects` keeps an exception that concerns
+only one client from getting this far.
 """
 
 from __future__ import annotations
@@ -84,7 +85,7 @@ class Actor:
             self.dispatch(sender, message, now)
 
     def dispatch(self, sender: Address, message: Message, now: float) -> None:
-        """Take one message in."""
+        """Dispatch one message."""
         if type(message) is Hello:
             if sender == SUPERVISOR:
                 self._next_report = self._quiet_until = 0.0
@@ -95,14 +96,14 @@ class Actor:
             self.handle(sender, message, now)
 
     def act(self, now: float) -> None:
-        """Decide, do the effects, report: a turn after whatever came in."""
+        """Run the part of a turn that follows the input: decide, perform the effects, and report."""
         self.advance(now)
         self.mailbox.flush()
         if now >= self._next_report:
             self.report(now)
 
     def report(self, now: float) -> None:
-        """Tell the supervisor that this actor is alive and how it is."""
+        """Send the supervisor a heartbeat with this actor's state."""
         self._next_report = now + REPORT_INTERVAL_SECONDS
         report = ActorReport(os.getpid(), self.is_ready, self.facts(), self.metrics())
         is_due = now >= self._quiet_until or report != self._reported
@@ -130,7 +131,7 @@ class Actor:
         self.is_running = False
 
     def close(self) -> None:
-        """Release files and sockets; called once after the loop, also after a failure."""
+        """Release files and sockets; called once after the loop, even after a failure."""
 
     def facts(self) -> tuple[tuple[str, str], ...]:
         """Return what `zetcd status` shows of this actor: sorted (key, value) texts."""

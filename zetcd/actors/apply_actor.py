@@ -120,8 +120,8 @@ _Inbox = (
 #: Decodes what this actor may receive.
 INBOX: Final = UnionDecoder(_Inbox)
 
-#: Election timeouts for which a removed member keeps running: the others may need its vote before they know that
-#: it has none. It ends earlier if they say that they know (raft is told so).
+#: Election timeouts for which a removed member keeps running, because the others may need its vote until they learn
+#: of the removal. It stops earlier if they tell raft that they know.
 _REMOVED_ELECTIONS: Final = 3
 #: Raft is told of the applied index after this many entries, or this long after the last time: each
 #: message costs it a turn, and its limits count thousands of entries.
@@ -296,7 +296,7 @@ class ApplyActor(Actor):
         elif neighbour == SNAPSHOT:
             self._applier.hold_history(None)
         elif neighbour == SUPERVISOR:
-            # It could not tell of readers that died while this process was starting.
+            # The supervisor could not report readers that died while this process was starting.
             self._backend.reader_check()
             for damage in self.shortfall.damaged:
                 self.report_damage(damage)
@@ -308,7 +308,7 @@ class ApplyActor(Actor):
             self.mailbox.send(neighbour, self._members.table())
 
     def handle(self, sender: Address, message: Message, now: float) -> None:
-        """Take one message in."""
+        """Handle one message."""
         if type(message) is StorageApply:
             self._entries.extend(message.entries)
             self._committed = message.committed
@@ -340,7 +340,7 @@ class ApplyActor(Actor):
             self._note_dead_reader()
 
     def advance(self, now: float) -> None:
-        """Apply what is committed, answer who waited, and do what is due."""
+        """Apply the committed entries, answer the waiting actors, and run the work that is due."""
         if not self.is_running:
             # The store is marked as clean: not a page may change any more.
             return
@@ -432,8 +432,8 @@ class ApplyActor(Actor):
     def _load(self, snapshot: SnapshotMetadata) -> None:
         """Restart from the checkpoint at ``snapshot``, which has just been fetched.
 
-        By ending this process: its successor does the same as after the death of the operating
-        system, and everybody takes it for what it is, another store.
+        This ends the process. Its successor rebuilds the store as it would after an operating system crash, and the
+        other actors treat the result as a new store.
         """
         applied = self._applier.state.consistent_index
         if not self.is_running or snapshot.index <= applied:
@@ -446,7 +446,7 @@ class ApplyActor(Actor):
         self._end_for_restart()
 
     def _note_dead_reader(self) -> None:
-        """Free the pages that it kept; rebuild the store if it died of what the store holds."""
+        """Free the pages that a dead reader held. Rebuild the store if damage in it killed the reader."""
         if lmdb_trust.is_distrusted(home_of(self._config), self._files):
             self._end_for_restart()
         else:
@@ -509,7 +509,7 @@ class ApplyActor(Actor):
         else:
             self._deferred.append((sender, message))
             self.is_draining = self.is_draining or type(message) is Shutdown
-            # Both change which entries follow, so nothing of raft may overtake them.
+            # Both messages change which entries follow, so no later message from raft may overtake them.
             if sender == RAFT and type(message) in (Hello, SnapshotLoad):
                 self._defers_raft = True
 
@@ -574,7 +574,7 @@ class ApplyActor(Actor):
     # --- the file -----------------------------------------------------------------------------------
 
     def _defragment(self, sender: Address, message: Defragment) -> None:
-        """Begin, or join those who wait already."""
+        """Start a defragmentation, or add the sender to those waiting for the current one."""
         self._answers.defragment_waits.append((sender, message.request_id))
         self._background.copy_pace.hurry_from(self.clock.now() + message.rest_seconds)
         if not self._backend.is_defragmenting:
@@ -606,10 +606,10 @@ class ApplyActor(Actor):
     # --- end ----------------------------------------------------------------------------------------
 
     def shut_down(self, request: Shutdown, now: float) -> None:
-        """Apply what has arrived and stop; the clean mark lets the next start believe the store."""
+        """Apply what has arrived and stop; the clean mark lets the next start trust the store."""
         self.is_draining = True
         if not self.is_running:
-            # It ends already, to restart from a checkpoint.
+            # The actor is already exiting, in order to restart from a checkpoint.
             return
         while self._entries:
             self._apply(now)

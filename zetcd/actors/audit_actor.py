@@ -29,7 +29,7 @@ INBOX: Final = UnionDecoder(_Inbox)
 
 
 def neighbours(config: Config, _instance: int) -> tuple[Address, ...]:
-    """Return who has lines, and the supervisor."""
+    """Return the gateways, which send audit lines, and the supervisor."""
     return (SUPERVISOR, *gateway_addresses(config))
 
 
@@ -47,7 +47,7 @@ class AuditActor(Actor):
         self._is_failing = False
         self._written_count = 0
         self._lost_count = 0
-        #: Lost since the file could last be written.
+        #: Lines lost since the last successful write.
         self._lost_now = 0
 
     def handle(self, sender: Address, message: Message, now: float) -> None:
@@ -79,7 +79,7 @@ class AuditActor(Actor):
         self.become_ready()
 
     def report(self, now: float) -> None:
-        """Let go of a file that was moved away, too."""
+        """Report to the supervisor, and close the file if it was rotated away."""
         self._file.follow()
         super().report(now)
 
@@ -88,7 +88,7 @@ class AuditActor(Actor):
         return (("lost", str(self._lost_count)), ("written", str(self._written_count)))
 
     def metrics(self) -> tuple[Figure, ...]:
-        """Return what became of the lines."""
+        """Return the numbers of written and lost lines."""
         return (
             sample("zetcd_audit_lines_total", self._written_count, "written"),
             sample("zetcd_audit_lines_total", self._lost_count, "lost"),

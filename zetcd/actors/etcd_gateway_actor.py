@@ -51,13 +51,13 @@ _SEND_AWAY_SECONDS: Final = 0.25
 _NO_STANDBY: Final = (
     "standby.pass-to is set, but this cluster was never a standby; remove the setting"
 )
-#: How often clients may ping where nobody has said anything (gRPC).
+#: gRPC's default for the minimum interval between a client's pings.
 _PING_INTERVAL_MIN: Final = 300.0
 #: Bytes of one HTTP connection that are parsed in a turn: JSON costs more than protobuf.
 _HTTP_READ_BYTES_MAX: Final = 16 * 1024
 #: Commas and braces of a compare and two operations with all their fields.
 _JSON_VALUES_PER_OP: Final = 40
-#: A pipe of the node that was full is tried again.
+#: Interval at which a full pipe to another actor is retried.
 _FLUSH_INTERVAL_SECONDS: Final = 0.005
 
 
@@ -74,7 +74,7 @@ class EtcdGatewayActor(GatewayActor[EtcdGateway]):
         self._ended: asyncio.Future[None]
         self._listening: EtcdListening
         self._renewal: asyncio.Task[None]
-        #: Begins to serve clients; there once this member has published its name.
+        #: The task that opens the client listeners; created once this member has published its name.
         self._opening: asyncio.Task[None] | None = None
         self._timer: asyncio.Handle | None = None
         #: When the timer is due; uvloop's handles of timers that are due at once do not say.
@@ -128,7 +128,7 @@ class EtcdGatewayActor(GatewayActor[EtcdGateway]):
         loop.set_exception_handler(self._on_loop_failure)
         self._ended = loop.create_future()
         await self._listen(loop)
-        # ZeroMQ's descriptor tells of a change, not of a state: each turn reads until there is nothing left.
+        # ZeroMQ's descriptor is edge-triggered, so each turn reads until nothing is left.
         loop.add_reader(descriptor, self.take_turn)
         try:
             self.take_turn()
@@ -175,7 +175,7 @@ class EtcdGatewayActor(GatewayActor[EtcdGateway]):
         super().shut_down(request, now)
 
     def _stop_listening(self) -> None:
-        """Let a client that connects be told at once that nobody listens."""
+        """Close the listeners, so that new connections are refused immediately."""
         self._renewal.cancel()
         if self._pass_through is not None:
             self._pass_through.stop()
@@ -187,7 +187,7 @@ class EtcdGatewayActor(GatewayActor[EtcdGateway]):
         self._listeners.close()
 
     def _listening_ended(self, task: asyncio.Task[None]) -> None:
-        """A failure there is a defect like any other."""
+        """Treat a failure of the listening task like any other defect."""
         failure = None if task.cancelled() else task.exception()
         if failure is not None and not self._ended.done():
             self._ended.set_exception(failure)
@@ -269,7 +269,7 @@ class EtcdGatewayActor(GatewayActor[EtcdGateway]):
             self._end_turn()
 
     def take_turn(self) -> None:
-        """Do a turn, then see to it that the next one comes in time."""
+        """Run a turn, and schedule the next one."""
         if not self._is_suspended:
             self.turn()
             self._end_turn()
@@ -316,10 +316,10 @@ class EtcdGatewayActor(GatewayActor[EtcdGateway]):
         self._wake_in(seconds)
 
     def _wake_in(self, seconds: float) -> None:
-        """Have a turn after ``seconds`` at the latest."""
+        """Schedule a turn within ``seconds``."""
         due = self._loop.time() + seconds
         if self._timer is not None:
-            # A timer that is early costs a turn, a new one for every turn costs more.
+            # Keep an earlier timer. It costs one extra turn, which is cheaper than a new timer for every turn.
             if self._timer_at <= due:
                 return
             self._timer.cancel()

@@ -1,4 +1,4 @@
-"""The listeners of an etcd gateway: which speak TLS, with which certificates, and whom.
+"""The listeners of an etcd gateway: which use TLS, with which certificates, and which clients they admit.
 
 Certificates are read again when their files change. Each listener is then reopened on the same
 bound socket, so no connection that waits is lost, and those that are open stay as they are.
@@ -40,7 +40,7 @@ _REJECTED: Final = "rejected connection on client endpoint"
 class Listeners(NamedTuple):
     """The bound sockets of an etcd gateway."""
 
-    #: gRPC, and HTTP/1.1 unless `http` has that.
+    #: Listeners for gRPC, and for HTTP/1.1 unless `http` serves that.
     clients: Sequence[Listener]
     #: HTTP/1.1 only.
     http: Sequence[Listener] = ()
@@ -51,7 +51,7 @@ class Listeners(NamedTuple):
 
     @property
     def all(self) -> tuple[Listener, ...]:
-        """Every one."""
+        """All listeners."""
         return (*self.clients, *self.http, *self.metrics, *self.own)
 
     def close(self) -> None:

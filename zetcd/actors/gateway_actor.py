@@ -43,7 +43,7 @@ class NativeGatewayActor(GatewayActor[NativeGateway]):
         keys: NativeKeys | None = None,
     ) -> None:
         """Wire the core to the socket of its clients, which ``keys`` encrypt."""
-        # A request id does not say which session it is of.
+        # A request id does not identify its session.
         super().__init__(setting, core, lambda _: "")
         self._socket = socket
         self._keys = keys

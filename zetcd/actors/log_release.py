@@ -32,11 +32,11 @@ class ReleaseOptions(NamedTuple):
 
     #: Entries kept below the oldest kept checkpoint, for followers a little behind.
     catchup_entries: int = 0
-    #: Bytes of log kept for nobody but a member that is being sent a snapshot.
+    #: Limit on the bytes of log that are kept only for a member that is being sent a snapshot.
     held_bytes_max: int = SnapshotConfig().log_held_bytes_max
-    #: Bytes of log kept for nobody but an archive.
+    #: Limit on the bytes of log that are kept only for an archive.
     unarchived_bytes_max: int = BackupConfig().held_bytes_max
-    #: The file in which an archive says how far it is; empty = nobody looks for one.
+    #: The file in which the archiver records its progress; empty to ignore archives.
     archive_path: str = ""
 
     @staticmethod
@@ -58,20 +58,20 @@ DEFAULT_RELEASE: Final = ReleaseOptions()
 
 
 class LogReleaser:
-    """Deletes segments one by one: each costs a turn of the disk."""
+    """Deletes segments one at a time, because each deletion waits for the disk."""
 
     def __init__(self, storage: LogStorage, options: ReleaseOptions) -> None:
-        """Begin without anybody's word: nothing goes."""
+        """Start without any reports, so that nothing is deleted yet."""
         self._storage = storage
         self._options = options
-        #: A restart needs the log above it.
+        #: A restart needs the log above this index.
         self.kept_index: Index = 0
         #: Index up to which entries are no longer kept for slightly lagging followers.
         self._dropped: Index = 0
         self._raft_index: Index = 0
         #: What an archive said last; None = there is none.
         self._hold: Hold | None = None
-        #: An entry that the archive did not have yet at the time behind it.
+        #: An entry that the archive lacked, and the time at which that was seen.
         self._awaited: Index = 0
         self._awaited_since = 0.0
         #: How long an entry has been waiting for the archive; None = there is none.
@@ -80,16 +80,16 @@ class LogReleaser:
         self.is_due = False
 
     def raft_started(self) -> None:
-        """Forget the word of a raft that is gone."""
+        """Forget the release index of the previous raft process."""
         self._raft_index = 0
 
     def checkpoints_kept(self, index: Index) -> None:
-        """Take the word of snapshot: a restart needs what is above ``index``."""
+        """Record the snapshot actor's report that a restart needs the log above ``index``."""
         self.kept_index = index
         self.is_due = True
 
     def raft_releases(self, index: Index) -> None:
-        """Take the word of raft: nobody is being sent what is at or below ``index``."""
+        """Record raft's report that no member needs the log at or below ``index``."""
         self._raft_index = index
         self.is_due = True
 
@@ -119,7 +119,7 @@ class LogReleaser:
         return summary is not None and summary.base_index >= index
 
     def poll_archive(self, now: float) -> None:
-        """Read the word of an archive, which comes without a message."""
+        """Read the archiver's progress from its file, because it sends no message."""
         if not self._options.archive_path:
             return
         hold = read_hold(self._options.archive_path)
@@ -138,7 +138,7 @@ class LogReleaser:
 
     @property
     def index(self) -> Index:
-        """Up to where the log may go now."""
+        """The index up to which the log may be deleted now."""
         storage = self._storage
         covered = min(storage.snapshot.index, self.kept_index)
         index = max(covered - self._options.catchup_entries, min(covered, self._dropped))

@@ -41,21 +41,21 @@ _Inbox = Hello | Shutdown | ActorGone | PasswordCheck | PasswordHash
 #: Decodes what this actor may receive.
 INBOX: Final = UnionDecoder(_Inbox)
 
-#: bcrypt reads this much of a password, Go's too; this library refuses more.
+#: bcrypt uses only this many bytes of a password, as in Go. This library refuses longer input.
 _PASSWORD_BYTES_MAX: Final = 72
 _BCRYPT_HASH: Final = re.compile(rb"\$2[aby]\$(0[4-9]|[12]\d|3[01])\$[./A-Za-z0-9]{53}")
 _SECONDS: Final = "zetcd_auth_bcrypt_seconds"
-#: Salt and digest of no password.
+#: A salt and digest that match no password.
 _NOBODYS: Final = b"$" + b"." * 53
 
 
 def neighbours(config: Config, _instance: int) -> tuple[Address, ...]:
-    """Return who has questions, and the supervisor."""
+    """Return the gateways, which send requests, and the supervisor."""
     return (SUPERVISOR, *gateway_addresses(config))
 
 
 def hash_of(password: str, cost: int) -> bytes:
-    """Return what is stored of a new password, as etcd writes it."""
+    """Return the hash of a new password, in the form that etcd stores."""
     return bcrypt.hashpw(password.encode(), bcrypt.gensalt(cost, prefix=b"2a"))
 
 

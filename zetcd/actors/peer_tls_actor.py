@@ -1,10 +1,10 @@
 """The process that carries the TLS traffic between members; the work is `PeerRelay`'s.
 
-It is there only if a peer URL is https. It holds nothing that could be lost: when it dies it is started
-again alone, ZeroMQ connects again, and raft says again what was on its way. Actors wait for it at a
-socket that outlives it.
+The process runs only if a peer URL is https. It holds no state that could be lost: if it dies, it is restarted
+alone, ZeroMQ reconnects, and raft resends what was in flight. Meanwhile, the actors' connections wait at a socket
+that outlives the process.
 
-On an event loop, as the gateways of the etcd API: TLS is done by asyncio's transports.
+Like the etcd gateways, it runs on an event loop, and asyncio's transports handle TLS.
 """
 
 from __future__ import annotations
@@ -48,11 +48,11 @@ class PeerTlsActor(Actor):
         """Wire the relay; it carries nothing before `run`."""
         super().__init__(setting.mailbox, setting.clock)
         self._relay = relay
-        #: Something is in the inbox, perhaps.
+        #: Set when the inbox may have a message.
         self._due: asyncio.Event
 
     def run(self, sources: Sequence[Pollable]) -> None:
-        """Carry until the actor stops. Exceptions pass through."""
+        """Relay traffic until the actor stops. Exceptions pass through."""
         run_on_event_loop(self._serve, sources)
 
     async def _serve(self, descriptor: int) -> None:

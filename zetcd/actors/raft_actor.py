@@ -201,7 +201,7 @@ class RaftActor(Actor):
         #: Where the members are, for wal.
         self._reachable = self._peers.connect()
         self._apply_state: ApplyState | None = None
-        #: The living incarnation of apply has said where it stands.
+        #: The running incarnation of apply has reported its position.
         self._is_apply_synced = False
         self._info = LeaderInfo(0, 0, Role.FOLLOWER, serves_from=None)
         self._proposals = Proposals(self.mailbox, config)
@@ -368,7 +368,7 @@ class RaftActor(Actor):
                 self.mailbox.send(SNAPSHOT, SnapshotFrame(frame.sender, bytes(frame.body)))
             return
         is_control = frame.kind == KIND_CONTROL
-        # Only the decoding is forgiven: the same exceptions from the core would be a defect.
+        # Catch errors only around the decoding. The same exceptions from the core would be a defect.
         try:
             message = (_PEER_CONTROL if is_control else _PEER_RAFT).decode(frame.body)
         except DECODE_ERRORS as error:
@@ -547,7 +547,7 @@ class RaftActor(Actor):
         self._snapshot_urls = server.urls
 
     def _on_offer(self, core: RawNode, offer: InstallSnapshot) -> None:
-        """Let the bytes be fetched first, if they are needed; the core hears of it when they are here."""
+        """Fetch the offered snapshot first, if it is needed. The core sees the offer once the file has arrived."""
         if not core.admits(offer):
             return
         if core.needs_snapshot(offer.snapshot):
@@ -651,7 +651,7 @@ class RaftActor(Actor):
             self._transfer(self._core, request.target_id)
 
     def _transfer(self, core: RawNode, target: NodeID) -> None:
-        # Once it has begun, the core refuses proposals.
+        # Hand over the waiting proposals first, because the core refuses them during a transfer.
         self._proposals.hand_over(core, self.clock.now())
         core.transfer_leader(target)
 

@@ -112,11 +112,11 @@ def _shortest_silence(limits: SupervisorConfig) -> float:
 
 def run_actor(config: Config, address: Address, incarnation: int) -> int:
     """Run one actor until it stops; return the exit code of the process."""
-    # Ctrl-C reaches the whole process group; stopping in order is the supervisor's matter.
+    # Ctrl-C reaches the whole process group, but the supervisor must control the order of the shutdown.
     signal.signal(signal.SIGINT, signal.SIG_IGN)
     signal.signal(signal.SIGTERM, signal.SIG_IGN)
     if address.role in _LATER:
-        # Before ZeroMQ starts its threads, which do the same.
+        # This must happen before ZeroMQ starts its threads, so that they inherit the policy.
         let_others_go_first()
     if address.role in _LITTLE:
         os.nice(_LITTLE_NICE)
@@ -158,7 +158,7 @@ def run_actor(config: Config, address: Address, incarnation: int) -> int:
         log.error(
             "actor stopped by the operating system", error=described(error), errno=error.errno
         )
-        # Too many open files are too many clients; the disk has nothing to do with it.
+        # Running out of descriptors means too many clients, and is not a disk failure.
         is_full = error.errno in (errno.EMFILE, errno.ENFILE)
         return ExitCode.FAILED if is_full else ExitCode.DISK
     except zmq.ZMQError as error:

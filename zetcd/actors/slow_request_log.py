@@ -26,7 +26,7 @@ _NO_REMOTE: Final = "No remote client info."
 
 
 def slow_request_seconds(config: Config) -> float:
-    """Return how long a request may take before a gateway tells of it."""
+    """Return how long a request may take before a gateway logs it."""
     return min(config.warning_apply_duration, config.warning_unary_request_duration)
 
 
@@ -65,7 +65,7 @@ class SlowRequestLog:
         self._log: structlog.stdlib.BoundLogger = structlog.get_logger()
 
     def write(self, requests: SlowRequests) -> None:
-        """Log what there is."""
+        """Log the slow requests that have been collected."""
         taken, omitted = requests.take()
         for slow in taken:
             if slow.is_read and slow.seconds > self._apply_seconds:

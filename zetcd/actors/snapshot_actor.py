@@ -109,13 +109,13 @@ class OpenedStore(NamedTuple):
     """The store, open for reading."""
 
     backend: Backend
-    #: The same, as the checkpointer sees it.
+    #: The same store, through the checkpointer's interface.
     source: CheckpointSource
     close: Callable[[], None]
 
 
 class SnapshotActor(Actor):
-    """Drives one `Checkpointer`, one `SnapshotTransfer` and one `DivergenceCheck`."""
+    """Drives the parts in `zetcd.actors.snapshot`, such as checkpoints, transfers, comparisons and scrubbing."""
 
     #: `LogSize.pause_seconds`, as wal reported it last.
     _pause_seconds = 0.0
@@ -137,14 +137,14 @@ class SnapshotActor(Actor):
         """Start without a store: apply may be about to rebuild it.
 
         Args:
-            setting: Of this process.
+            setting: This process's setting.
             rng: Spreads comparisons in time.
             files: The checkpoints.
             open_store: Returns None as long as there is no store.
             listener: Where peers ask for checkpoints.
             fetcher: Asks peers for them.
             lanes: What both use at the peer ports.
-            pauses: Between the steps of checkpoints.
+            pauses: The pauses between the steps of checkpoints.
             removals: The file system of ``files``, if it frees blocks in steps.
             is_scrubbing: Search the files for damage. That is paced by processor time, which a simulation lacks.
         """
@@ -222,7 +222,7 @@ class SnapshotActor(Actor):
             self._backups.forget(neighbour)
 
     def handle(self, sender: Address, message: Message, now: float) -> None:
-        """Take one message in."""
+        """Handle one message."""
         if isinstance(message, LeaderInfo):
             self._check.leader_info(message, now)
             self._compaction.leader_info(message)
@@ -257,8 +257,8 @@ class SnapshotActor(Actor):
                 self._lanes.set_members(message)
         elif isinstance(message, MemberTable):
             self._check.members_changed(now)
-            # Its first message: by now apply has replaced the file, if it did not believe it. If there is
-            # none, the next table says that there is one.
+            # This is apply's first message, so it has replaced an untrusted file by now. If there is no store yet,
+            # the next member table announces it.
             self._store = self._store or self._open_store()
 
     def advance(self, now: float) -> None:

@@ -72,7 +72,7 @@ class StoredRevisions:
         return self._view().get(key, revision)
 
     def release(self) -> None:
-        """Give the snapshot back."""
+        """End the read transaction."""
         self._open_view = None
         if self._transaction is not None:
             self._transaction.__exit__(None, None, None)

@@ -81,14 +81,14 @@ _Inbox = (
 #: Decodes what wal may receive.
 INBOX: Final = UnionDecoder(_Inbox)
 
-#: Bytes that an entry needs beside its data, at most.
+#: Maximum overhead of an entry, in addition to its data.
 _ENTRY_OVERHEAD_BYTES: Final = 32
 #: A follower's raft does not wait for its own disk: it hears of this many batches, or this much time, at
 #: once.
 _HELD_BATCHES_MAX: Final = 64
 _HELD_SECONDS: Final = 0.04
-#: What has come while the disk was busy, which may be seconds, is one batch: were it more, each of
-#: them would take as long again, and the log would never catch up. Holds all that raft hands out.
+#: Everything that arrived while the disk was busy, which may take seconds, must fit into one batch. Otherwise each
+#: batch would take as long again, and the log would never catch up. The limit exceeds what raft hands out.
 _MESSAGES_PER_TURN_MAX: Final = 32_768
 #: Seconds between two reports of the log's size to snapshot.
 _LOG_SIZE_SECONDS: Final = 1.0
@@ -96,7 +96,7 @@ _LOG_SIZE_SECONDS: Final = 1.0
 _STAGGER_SHARE: Final = 16
 #: Samples kept for the fdatasync statistics shown in status.
 _SAMPLES_MAX: Final = 1_024
-#: An fdatasync that takes longer is worth a warning (etcd).
+#: As in etcd, an fdatasync that takes longer than this is logged as a warning.
 _SLOW_SYNC_SECONDS: Final = 1.0
 
 
@@ -106,7 +106,7 @@ def neighbours(_config: Config, _instance: int) -> tuple[Address, ...]:
 
 
 def build(setting: ActorSetting) -> tuple[Actor, Sequence[Pollable]]:
-    """Recover the log (or found it, at the first start of a new cluster) and build the actor."""
+    """Recover the log (or create it, at the first start of a new cluster) and build the actor."""
     config = setting.config
     log = structlog.get_logger()
     if config.unsafe_no_fsync:
@@ -192,13 +192,13 @@ class WalActor(Actor):
         """Serve a recovered log; the actor closes it and the sender.
 
         Args:
-            mailbox: Of this actor.
+            mailbox: This actor's mailbox.
             clock: For metrics and intervals.
             storage: The log.
             config: Limits.
-            node_id: Of this member.
+            node_id: This member's id.
             sender: Takes answers for other members.
-            release: What of the log is kept.
+            release: How much of the log is kept.
             removals: The file system of the log, if it frees blocks in steps.
         """
         super().__init__(mailbox, clock)
@@ -251,7 +251,7 @@ class WalActor(Actor):
             self._next_log_size = 0.0
 
     def handle(self, sender: Address, message: Message, now: float) -> None:
-        """Take what raft and snapshot sent; everybody else has nothing to say to a log."""
+        """Handle a message from raft or snapshot. No other actor sends requests to wal."""
         if type(message) is StorageAppend or type(message) is LogRead:
             self._pending.append(message)
         elif type(message) is LivenessQuery:
@@ -272,7 +272,7 @@ class WalActor(Actor):
         """Make one batch durable, release its responses, then answer the reads among it."""
         group, reads = self._take_group()
         if self._mark is not None:
-            # First, so that whether the log has reached it is decided by what is already durable.
+            # The mark goes first, so that only durable entries decide whether the log has reached it.
             group = [*self._take_mark(self._mark), *group]
         if group:
             self._commit(group)
@@ -302,7 +302,7 @@ class WalActor(Actor):
     def _take_group(self) -> tuple[list[StorageAppend], list[LogRead]]:
         """Take appends up to the size of a batch, at least one, and the reads between them.
 
-        A read is answered after the appends that came with it: what it finds is at most newer.
+        A read is answered after the appends of its group, so it may see a newer log, but never an older one.
         """
         group: list[StorageAppend] = []
         reads: list[LogRead] = []
@@ -363,8 +363,8 @@ class WalActor(Actor):
     def _take_mark(self, snapshot: SnapshotMetadata) -> list[StorageAppend]:
         """Return the mark of a checkpoint as something to append, if the log has come so far.
 
-        Apply may be ahead of this log, which may even hold an entry at that index that is about to be
-        replaced. The mark then waits: it says that the log may go below it, which must be there first.
+        Apply may be ahead of this log, which may even hold an entry at that index that is about to be replaced. The
+        mark then waits: it allows the log below it to be released, so the log must reach it first.
         """
         if snapshot.index <= self._storage.snapshot.index:
             self._mark = None
@@ -375,7 +375,7 @@ class WalActor(Actor):
         return [StorageAppend(snapshot=snapshot)]
 
     def _tell_mark(self) -> None:
-        """Tell raft and snapshot of a durable mark: what each of them can do without now goes when they say so."""
+        """Tell raft and snapshot about a durable mark. Each then reports which entries it no longer needs."""
         self._told_mark = self._storage.snapshot.index
         self._next_log_size = 0.0
         for each in (RAFT, SNAPSHOT):
@@ -407,8 +407,9 @@ class WalActor(Actor):
     def _release(self, group: Sequence[StorageAppend]) -> bool:
         """Send the responses for peers, hold those for raft; return whether raft is to be told now.
 
-        A message that bears an answer for another member is a follower's: its raft needs the news for
-        its books only. Everything else is waited for: the leader counts itself, a candidate its vote.
+        A write that carries a response for another member comes from a follower, whose raft needs the confirmation
+        only for bookkeeping. Any other write is urgent: a leader waits to count itself, and a candidate to count
+        its vote.
         """
         is_urgent = False
         # A mark is no concern of raft's, which may not be there yet.
@@ -468,7 +469,7 @@ class WalActor(Actor):
         self.stop()
 
     def close(self) -> None:
-        """Close the log; called also after a failure, so nothing is written here."""
+        """Close the log. This is called even after a failure, so it writes nothing."""
         self._storage.close()
         self._sender.close()
 

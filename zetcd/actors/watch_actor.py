@@ -62,7 +62,7 @@ _Inbox = (
 #: Decodes what watch may be sent.
 INBOX: Final = UnionDecoder(_Inbox)
 
-#: The store is opened once apply has made it; asked for this often until then.
+#: Interval between attempts to open the store, until apply has created it.
 _STORE_RETRY_SECONDS: Final = 0.05
 #: Messages that may wait for the store. More than a restart of apply can bring: give up, be restarted
 #: by the supervisor and let the gateways register again.
@@ -116,7 +116,7 @@ class WatchActor(Actor):
         self._hub = Hub(self._history, rng, options)
         self._open_store = open_store
         self._close_store = close_store
-        #: Not before apply has said that the store is what it should be.
+        #: When to open the store; infinity until apply has reported that the store is valid.
         self._open_store_at = float("inf")
         self._waiting: deque[tuple[Address, Message]] = deque()
         #: Deliveries that the mailbox refused; nothing is made for these gateways until they left.
@@ -131,8 +131,8 @@ class WatchActor(Actor):
         """Resync with a new incarnation."""
         self._told_interest.pop(neighbour, None)
         if neighbour == APPLY:
-            # It may put a new file in the place of one that it does not trust; the old one would
-            # never change again. It has done so, or not, by the time it sends its first batch.
+            # Apply may replace a file that it does not trust, and the old one would never change again. That is
+            # settled by the time it sends its first batch.
             self._release_store()
             self._open_store_at = float("inf")
         elif neighbour.role in GATEWAY_ROLES:
@@ -220,7 +220,7 @@ class WatchActor(Actor):
         self._hub.step(message, gateway=self._number(sender), now=now)
 
     def _open(self, now: float) -> None:
-        """Open the store, read on from where it stands, and take what has waited."""
+        """Open the store, continue from its revision, and handle the messages that have waited."""
         self._history.backend = self._open_store()
         if self._history.backend is None:
             self._open_store_at = now + _STORE_RETRY_SECONDS

@@ -63,7 +63,7 @@ def read_token(text: str) -> SimpleToken | None:
         user = signed[_HEAD.size :].decode()
     except (binascii.Error, struct.error, UnicodeDecodeError):
         return None
-    # The decoder skips what it does not know: one token would have many texts.
+    # The base64 decoder skips unknown characters. Without this check, one token would have many valid spellings.
     is_only_text = urlsafe_b64encode(packed).rstrip(b"=").decode() == text
     if version != _VERSION or not user or not is_only_text:
         return None

@@ -52,7 +52,7 @@ class CompareTarget(IntEnum):
 class KeyValue(Message, frozen=True, cache_hash=True):
     """A key at some revision.
 
-    Its hash is kept, because gateways remember how they have written it.
+    The hash is cached, because gateways use the struct to look up its encoding.
     """
 
     key: bytes
@@ -80,7 +80,7 @@ class Event(Message, frozen=True):
 
 
 class ResponseHeader(Message, frozen=True):
-    """Where the store stood. The cluster id and the member id are those of the session's WELCOME."""
+    """The store's revision and the raft term. The cluster id and the member id are in the session's WELCOME."""
 
     revision: Revision
     raft_term: Term
@@ -113,7 +113,7 @@ class RangeResponse(Message, frozen=True, tag=64):
 
     header: ResponseHeader
     kvs: tuple[KeyValue, ...] = ()
-    #: The limit cut the result.
+    #: The result was truncated by the limit.
     more: bool = False
     #: Keys in the range, ignoring limit and revision filters.
     count: int = 0
@@ -138,7 +138,7 @@ class PutResponse(Message, frozen=True, tag=65):
 
 
 class PutTTLRequest(Message, frozen=True, tag=6):
-    """Writes one key with a lease of its own, both or neither: when one of them ends, the other does."""
+    """Atomically writes one key and grants it a lease of its own. Removing either removes the other."""
 
     key: bytes
     value: bytes
@@ -146,7 +146,7 @@ class PutTTLRequest(Message, frozen=True, tag=6):
     ttl: int
     prev_kv: bool = False
     ignore_value: bool = False
-    #: Of the lease; 0 = the server chooses, as in `LeaseGrantRequest`.
+    #: The lease's id; 0 = the server chooses, as in `LeaseGrantRequest`.
     id: LeaseID = 0
 
 
@@ -154,7 +154,7 @@ class PutTTLResponse(Message, frozen=True, tag=70):
     """Answers `PutTTLRequest`."""
 
     header: ResponseHeader
-    #: Of the lease.
+    #: The lease's id.
     id: LeaseID
     #: Effective TTL in seconds.
     ttl: int

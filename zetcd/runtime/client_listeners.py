@@ -18,7 +18,7 @@ class Listener(NamedTuple):
     """A bound socket."""
 
     socket: socket.socket
-    #: TLS is spoken there.
+    #: The listener uses TLS.
     is_secure: bool
 
 

@@ -57,7 +57,7 @@ _NOBLOCK: Final = int(zmq.NOBLOCK)
 
 
 class SendResult(IntEnum):
-    """What became of a frame."""
+    """The result of sending a frame."""
 
     SENT = 0
     #: The client does not read: its pipe is full. Nothing of the frame was sent.
@@ -73,7 +73,7 @@ class ClientFrame(NamedTuple):
     routing_id: bytes
     #: None: the message did not consist of exactly one frame.
     frame: bytes | None
-    #: Whose key the client has shown; only with a HELLO, and None without encryption.
+    #: The owner of the client's key; set only for a HELLO on an encrypted connection.
     owner: KeyOwner | None = None
     #: The client's address without its port; set only for a HELLO.
     address: str = ""
@@ -146,7 +146,7 @@ class ZmqClientSocket:
         socket.setsockopt(zmq.TCP_KEEPALIVE_CNT, _KEEPALIVE_PROBES)
         # An IPv6 socket also serves IPv4 addresses.
         socket.setsockopt(zmq.IPV6, 1)
-        #: Decides who may connect; to be polled, too.
+        #: Decides who may connect. The owner must also poll it.
         self.doorkeeper = Doorkeeper(context, keys, socket) if keys is not None else None
         on_failure = None if self.doorkeeper is None else self.doorkeeper.handshake_failed
         #: The connection monitor, which the owner must also poll.

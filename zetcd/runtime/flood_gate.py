@@ -23,7 +23,7 @@ import structlog
 
 from zetcd.runtime.processes.process import trim_heap
 
-#: What the process may grow by while its socket is never empty.
+#: Limit on the growth of the process while its socket is never empty.
 GROWTH_BYTES_MAX: Final = 128 * 1024 * 1024
 #: Frames between two measurements.
 _STEP_FRAMES: Final = 4_096
@@ -39,12 +39,12 @@ class FloodGate:
     def __init__(self, growth_bytes_max: int = GROWTH_BYTES_MAX) -> None:
         """Start open."""
         self._growth_bytes_max = growth_bytes_max
-        #: Read since the socket was last empty.
+        #: Frames read since the socket was last empty.
         self.frames = 0
         self._first_bytes = 0
         self.is_closed = False
         self._listeners: list[int] = []
-        #: Once for each time that the socket is behind.
+        #: A warning is logged only once for each backlog.
         self._has_warned = False
 
     def note_read(self, count: int, limit: int) -> None:

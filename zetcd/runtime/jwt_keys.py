@@ -30,7 +30,7 @@ from zetcd.errors import InvalidAuthToken, TokensVerifyOnly
 from zetcd.messages.auth import AuthState
 from zetcd.runtime.tls.contexts import WatchedFiles
 
-#: Longer texts are no tokens.
+#: Maximum length of a token.
 TOKEN_CHARS_MAX: Final = 8_192
 #: A token is verified again this often: its key may have been withdrawn.
 RECHECK_SECONDS: Final = 10.0
@@ -160,7 +160,7 @@ class JwtTokens:
             keys = read_keys(self._options)
             self._check_keys(keys)
         except (OSError, ValueError) as error:
-            # Half of them is written, or one of two: the next change brings the rest.
+            # A file may be half written, or only one of two replaced. The next change brings the rest.
             log.warning("keys of tokens cannot be used, the old ones stay", error=str(error))
         else:
             self._keys = keys
@@ -207,5 +207,5 @@ class JwtTokens:
         return None
 
 
-# It would be said for each token; `_check_keys` has said it.
+# PyJWT would warn for each token, and `_check_keys` has already warned once.
 warnings.filterwarnings("ignore", category=InsecureKeyLengthWarning)

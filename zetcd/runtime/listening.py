@@ -48,7 +48,7 @@ def listening_socket(host: str, port: int) -> tuple[socket.socket, tuple[object,
     # As libzmq does: connections of an earlier process in TIME_WAIT are no obstacle.
     listener.setsockopt(socket.SOL_SOCKET, socket.SO_REUSEADDR, 1)
     if family == socket.AF_INET6:
-        # Whatever net.ipv6.bindv6only says.
+        # Accept IPv4 too, regardless of net.ipv6.bindv6only.
         listener.setsockopt(socket.IPPROTO_IPV6, socket.IPV6_V6ONLY, 0)
     return listener, where
 
@@ -68,7 +68,7 @@ def check_listen_urls(
     patience_seconds: float = PORT_PATIENCE_SECONDS,
     pause: Callable[[float], None] = time.sleep,
 ) -> None:
-    """Bind each URL once and let it go again.
+    """Check that each URL can be bound, and release it again.
 
     Args:
         urls: pairs of a setting's key and a URL ``scheme://host:port``, or one that names a file.

@@ -1,4 +1,4 @@
-"""Carries messages between the actors of one node: in order, bounded, never to the dead.
+"""Carries messages between the actors of one node: in order, bounded, and never to a dead incarnation.
 
 Every actor owns one inbox. A message travels in an envelope of 12 bytes that names the sender (role,
 instance, incarnation) and the incarnation of the receiver it is meant for:
@@ -61,7 +61,7 @@ class Mailbox(Protocol):
 
     address: Address
     incarnation: int
-    #: `receive` stopped at its limit: there may be more, and nothing will tell.
+    #: `receive` stopped at its limit. More messages may be waiting, and no event will announce them.
     has_more: bool
 
     def send(self, to: Address, message: Message) -> bool:
@@ -235,8 +235,8 @@ class ZmqMailbox:
             self._senders.clear()
             neighbour.incarnation = incarnation
             neighbour.envelope = self._envelope(incarnation)
-            # Whatever still waits was meant for the previous incarnation. So was the connection: until
-            # its end has been noticed, it would swallow what is sent next.
+            # Both the queued messages and the connection belong to the previous incarnation. Until its closure is
+            # noticed, that connection would swallow whatever is sent next.
             neighbour.outbox.clear()
             self._pipes.reconnect(neighbour.pipe)
             self._greet(sender)

@@ -38,7 +38,7 @@ class Connections:
         socket.monitor(endpoint, zmq.EVENT_DISCONNECTED | zmq.EVENT_HANDSHAKE_FAILED_PROTOCOL)
         #: The socket to poll for events.
         self.inbox = context.socket(zmq.PAIR)
-        # With a limit, the thread of all connections would wait for this process to read.
+        # With a high-water mark, ZeroMQ's I/O thread would block until this process reads.
         self.inbox.setsockopt(zmq.RCVHWM, 0)
         self.inbox.connect(endpoint)
         self._by_descriptor: dict[int, set[bytes]] = {}
@@ -78,6 +78,6 @@ class Connections:
 
     def close(self) -> None:
         """Stop monitoring; must come before the monitored socket is closed."""
-        # First, or the thread of all connections would wait for a reader of the events.
+        # Disable the monitor first, or ZeroMQ's I/O thread would wait for a reader of its events.
         self._socket.disable_monitor()
         self.inbox.close(0)

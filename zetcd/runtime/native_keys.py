@@ -1,4 +1,4 @@
-"""Decides who may connect to an encrypted native port: keys from files, and ZeroMQ's questions.
+"""Decides who may connect to an encrypted native port, by answering ZeroMQ's ZAP requests from key files.
 
 ZeroMQ asks about the key of each client that connects, and waits for the answer without holding up anybody
 (ZAP, RFC 27). The gateway's own loop answers, a few in each turn, from a table in memory.
@@ -31,7 +31,7 @@ from zetcd.telemetry.rate_limited_log import RateLimitedLog
 
 #: Where ZeroMQ asks; the same for all sockets of a context.
 _ENDPOINT: Final = "inproc://zeromq.zap.01"
-#: Clients let in, or not, before the gateway does something else.
+#: Maximum number of ZAP requests that one turn answers.
 _ANSWERS_PER_TURN_MAX: Final = 64
 _VERSION: Final = b"1.0"
 _REASONS: Final = {
@@ -63,7 +63,7 @@ class NativeKeys:
         self._client_files = WatchedFiles((client_keys_file,) if client_keys_file else ())
         #: Keys that were taken out of the file, or given to another user, since the last `take_withdrawn`.
         self._withdrawn: deque[bytes] = deque()
-        #: The file holds another key than `pair` now.
+        #: The key file now holds a different key than `pair`.
         self.is_outdated = False
 
     def follow_files(self) -> None:
@@ -80,7 +80,7 @@ class NativeKeys:
             if self._key_file.have_changed():
                 self.is_outdated = read_pair(*self._key_file.paths).public != self.pair.public
         except UnusableKeys as error:
-            # Half of it is written: the next change brings the rest.
+            # The file may be half written. The next change brings the rest.
             log.warning("keys cannot be used, the old ones stay", error=str(error))
 
     def take_withdrawn(self) -> set[bytes]:
@@ -88,7 +88,7 @@ class NativeKeys:
         return {self._withdrawn.popleft() for _ in range(len(self._withdrawn))}
 
     def user_of(self, key: bytes) -> str | None:
-        """Return whose a public key is, "" = nobody's; None: it is not welcome."""
+        """Return the user of a public key; "" if it is allowed but has no user, or None if it is refused."""
         return "" if self._clients is None else self._clients.get(key)
 
 
@@ -121,7 +121,7 @@ class Doorkeeper:
         keys: NativeKeys,
         socket: zmq.Socket[bytes],
     ) -> None:
-        """Let the addresses that ``socket`` binds from now on be reached only with a key that is welcome."""
+        """Require an allowed key on all addresses that ``socket`` binds from now on."""
         self._keys = keys
         self._warnings = RateLimitedLog()
         #: The socket to poll for questions.
@@ -168,7 +168,7 @@ class Doorkeeper:
 
     @staticmethod
     def mark_of(frame: zmq.Frame) -> str:
-        """Return what tells the connection of a frame from all others."""
+        """Return the mark that identifies a frame's connection."""
         return str(frame.get("User-Id"))
 
     def owner_of(self, mark: str) -> KeyOwner | None:

@@ -43,7 +43,7 @@ class MemberSocket:
     """The client's end: one request at a time, from one thread. It connects again by itself."""
 
     def __init__(self, config: Config) -> None:
-        """Connect to nothing yet."""
+        """Start without a connection."""
         self._config = config
         self._socket: zmq.Socket[bytes] | None = None
 

@@ -40,7 +40,7 @@ class Answers:
         self._is_watched = False
 
     def watch_started(self) -> None:
-        """Vouch for the store: a new watch does not open it before."""
+        """Tell a new watch actor that the store is valid. It does not open the store until then."""
         self._is_watched = False
         self._send_events(())
 
@@ -51,7 +51,7 @@ class Answers:
             self._send_events(())
 
     def gateway_started(self, gateway: Address) -> None:
-        """Forget the indexes that its predecessor waited for."""
+        """Forget the indexes that the gateway's previous incarnation waited for."""
         self.waits = [wait for wait in self.waits if wait[1] != gateway]
 
     def digest(self, query: DigestQuery) -> None:
@@ -113,7 +113,7 @@ class Answers:
             self._send_results(due)
 
     def defragmented(self, failure: str) -> None:
-        """Tell the readers that the store is in its new file, if it is; then the gateways that asked.
+        """Tell the readers about the store's new file, if there is one, and then answer the waiting gateways.
 
         Raises:
             RequestTooManyRequests: a reader cannot be told, and would read an old store for ever.

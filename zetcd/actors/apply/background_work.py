@@ -48,7 +48,7 @@ class Store(Backend, Protocol):
         """Begin to make a file without free pages."""
 
     def defragment_step(self, pairs_max: int) -> str | None:
-        """Copy this many pairs. None: it continues; empty: the file is replaced; else why it was given up."""
+        """Copy this many pairs. Return None to continue, "" once the file is replaced, or the reason for a failure."""
 
     def release_memory(self) -> None:
         """Free the memory that a large transaction has left; no transaction may be open."""
@@ -64,7 +64,7 @@ class Store(Backend, Protocol):
         """Make everything durable."""
 
     def observe_commits(self, observe: Callable[[float], None]) -> None:
-        """Have ``observe`` told how many seconds each commit takes."""
+        """Call ``observe`` with the duration of each commit, in seconds."""
 
     def close(self) -> None:
         """Close the store; no transaction may be open."""
@@ -131,12 +131,12 @@ class BackgroundWork:
             self._count_keys(now)
 
     def _review_hold(self, now: float) -> None:
-        """Serve a reader of the history, unless its room is needed: then the reader begins again."""
+        """Keep history for a reader, unless the space is needed, in which case the reader starts over."""
         applier = self._applier
         if self._backend.is_defragmenting or applier.alarms.listed(AlarmType.NOSPACE):
             applier.hold_history(None)
         elif applier.is_compacting:
-            # The reader waits for its end.
+            # The reader waits for the compaction to finish.
             self.compaction_pace.hurry_from(now)
 
     def wake_at(self) -> float:

@@ -1,7 +1,8 @@
-"""Keeps the index of a long or failing entry in a file, where it outlives the apply that dies of it.
+"""Keeps the index of a long or failing entry in a file, so that it is known if that entry crashes apply.
 
-The supervisor reads it to count attempts at one entry, and to name that entry. The next apply reads it and executes the
-entry without building its responses, which may be what memory did not suffice for. Losing the file costs only that.
+The supervisor reads the file to count the attempts at one entry, and to name that entry. The next apply reads it
+and executes the entry without building its responses, which may have exhausted the memory. Nothing else depends on
+the file.
 """
 
 from __future__ import annotations
@@ -16,7 +17,7 @@ class EntryMark:
     """The file in a node's memory directory, or else its runtime directory."""
 
     def __init__(self, directory: str) -> None:
-        """Touch nothing yet."""
+        """Locate the file without accessing it."""
         self._path = Path(directory) / "apply-entry"
 
     def read(self) -> Index:
@@ -32,6 +33,6 @@ class EntryMark:
             self._path.write_bytes(b"%d" % index)
 
     def clear(self) -> None:
-        """Mark none."""
+        """Remove the mark."""
         with contextlib.suppress(OSError):
             self._path.unlink()

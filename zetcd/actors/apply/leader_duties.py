@@ -59,7 +59,7 @@ class LeaderDuties:
         if info.role is not Role.LEADER or self._applier.role.is_restricted:
             lessor.demote()
         elif is_new_term or not was_primary:
-            # For the time in which nobody led, nobody could renew.
+            # Extend the leases, because no client could renew them while there was no leader.
             lessor.promote(now, self._config.election_timeout / 1000)
 
     def answer(self, now: float, backlog: Backlog | None = None) -> None:

@@ -50,7 +50,7 @@ class AlarmLog:
     """Logs on every member that an alarm was raised or disarmed, and what was full."""
 
     def __init__(self, config: Config, backend: Backend, alarms: tuple[AlarmMember, ...]) -> None:
-        """Start with the ``alarms`` that are on, without a word."""
+        """Start with the active ``alarms``, without logging them."""
         self._quota_bytes = config.quota_bytes() or 0
         self._backend = backend
         self._alarms = alarms

@@ -1,4 +1,4 @@
-"""Keeps track of a transaction that takes more than one slice, and of the entry that apply may die of."""
+"""Tracks a transaction that takes more than one slice, and the entry that may crash apply."""
 
 from __future__ import annotations
 
@@ -90,7 +90,7 @@ class LongEntry:
         return self._backlog
 
     def failed(self, error: Exception) -> None:
-        """Name the entry that this process ends with, if it was executing one."""
+        """Record the entry that this process was executing when it failed, if any."""
         if self._applier.executing:
             self._mark_entry()
             structlog.get_logger().error(

@@ -1,4 +1,4 @@
-"""Sends the member table to the other actors, and publishes this member, and raises the cluster's version."""
+"""Sends the member table to the other actors, publishes this member, and raises the cluster's version."""
 
 from __future__ import annotations
 
@@ -141,7 +141,7 @@ class Members:
         self._proposer.propose(self.publication.request())
 
     def log_published(self) -> None:
-        """Log it in etcd's words: tools wait for them."""
+        """Log the publication in etcd's words, because tools wait for that line."""
         member = self.publication.wanted
         structlog.get_logger().info(
             "published local member to cluster through raft",

@@ -78,11 +78,11 @@ class ApplyMetrics:
         histogram.observe(seconds)
 
     def defragmentation_began(self, now: float) -> None:
-        """Note the begin of a defragmentation."""
+        """Record the start of a defragmentation."""
         self._defragment_began, self.is_defragmenting = now, True
 
     def defragmentation_ended(self, now: float, *, is_success: bool) -> None:
-        """Note its end; one that was given up is not measured."""
+        """Record the end of a defragmentation. The duration of a failed one is not measured."""
         self.is_defragmenting = False
         if is_success:
             self._defragment_seconds.observe(now - self._defragment_began)

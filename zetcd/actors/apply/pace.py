@@ -27,8 +27,8 @@ class Pace:
         """Begin with a small slice.
 
         Args:
-            size_max: Of a slice, in whatever it consists of.
-            pause_seconds: After a slice of this size; after a smaller one it is shorter.
+            size_max: The maximum size of a slice, in the task's own unit.
+            pause_seconds: The pause after a slice of this size; after a smaller one it is shorter.
         """
         self._size_max = size_max
         self._pause_seconds = pause_seconds
@@ -41,9 +41,9 @@ class Pace:
         self._rest_until = float("inf")
 
     def did_batch(self, records: int, size: int = 0) -> None:
-        """Note that writers have added ``records`` while the task runs. It handles twice as many, and so ends.
+        """Record that writers have added ``records``. The task must handle twice as many, so that it finishes.
 
-        They have ``size`` bytes together.
+        ``size`` is the total size of those records in bytes.
         """
         self._owed += 2 * records
         if records:
@@ -70,7 +70,7 @@ class Pace:
     def did_slice(self, now: float, seconds: float, rest: float = 0.0) -> None:
         """Plan the next slice after one that took ``seconds`` of the processor.
 
-        It follows after ``rest`` times as long. A task that is behind the writers does not rest.
+        The pause is ``rest`` times the slice's duration. A task that is behind the writers does not pause.
         """
         was_behind = self.is_behind
         self._owed = max(0, self._owed - self.size)

@@ -48,12 +48,12 @@ _CONFIRM_RETRY_SECONDS: Final = 0.2
 #: Proposals whose clients wait. Each client has one; those of clients that gave up are forgotten first.
 _WAITING_MAX: Final = 64
 _REQUESTS_PER_TURN: Final = 8
-#: What an entry and its frame have beside the request.
+#: Overhead of an entry and its frame, in addition to the request.
 _ENTRY_OVERHEAD_BYTES: Final = 4_096
 
 
 class StandbyDuties:
-    """Idle until the store has a record."""
+    """The apply actor's duties for a standby. There are none until the store has a role record."""
 
     def __init__(
         self,
@@ -220,7 +220,7 @@ class StandbyDuties:
         self._give_up(refusal.batch_id, error_of(refusal.error).text)
 
     def leader_changed(self) -> None:
-        """Let nobody wait for what may be lost."""
+        """Answer all waiting clients, because their proposals may be lost."""
         self.confirm_at = 0.0
         for batch_id in list(self._waiting):
             self._give_up(batch_id, "the leader has changed")

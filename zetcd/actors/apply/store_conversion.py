@@ -29,7 +29,7 @@ class StoreConversion:
     """Converts one store whenever that is due."""
 
     def __init__(self, store: DefragmentableStore) -> None:
-        """Look at what the store has; call `follow` next."""
+        """Read the store's current format; call `follow` next."""
         self._store = store
         with store.read() as transaction:
             self._has = self._wanted = has_checksums(transaction)
@@ -64,7 +64,7 @@ class StoreConversion:
             begin_copy()
 
     def file_ended(self, failure: str, now: float) -> None:
-        """Note that a file has taken the store's place, or why not."""
+        """Record that a new file has replaced the store, or why it has not."""
         if not self._is_copying:
             return
         self._is_copying = False

@@ -38,7 +38,7 @@ from zetcd.scalars import Index
 #: Records and bytes of one slice, for which writes wait: about a millisecond.
 SLICE_RECORDS: Final = 100
 _SLICE_BYTES: Final = 128 * 1024
-#: Rest after a slice, in lengths of that slice.
+#: Pause after a slice, as a multiple of the slice's duration.
 _REST_FACTOR: Final = 9
 
 
@@ -171,7 +171,7 @@ class StoreEncryption:
         self.wants_new_file, self._is_replacing = False, True
 
     def file_ended(self, failure: str) -> None:
-        """Note that a file has taken the store's place, or why not."""
+        """Record that a new file has replaced the store, or why it has not."""
         if not self._is_replacing:
             return
         self._is_replacing = False

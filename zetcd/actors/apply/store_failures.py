@@ -1,4 +1,4 @@
-"""What an actor does that ends because of its files: it says so, and the supervisor repairs them.
+"""How an actor that exits because of its files reports that to the supervisor, which repairs them.
 
 A message might be lost with its process, so the report is a file, in memory if possible.
 """

@@ -52,7 +52,7 @@ _Tables = TypeVar("_Tables", bound=OpenTables)
 
 @dataclass(slots=True)
 class Shortfall:
-    """What was not there when a store was opened."""
+    """The files that were damaged or missing when a store was opened."""
 
     #: Damage to report to the supervisor.
     damaged: list[DamageFound] = field(default_factory=list)
@@ -112,7 +112,7 @@ def open_tables_of(
     *,
     make_store: StoreMaker | None = None,
 ) -> _Tables:
-    """Bring the store's file into the state that may be believed, and open it with ``open_tables``."""
+    """Bring the store's file into a trusted state, and open it with ``open_tables``."""
     found = shortfall or Shortfall()
     directory = home_of(config)
     restored: list[CheckpointName] = []
@@ -124,8 +124,8 @@ def open_tables_of(
         if name is None:
             return
         restored.append(name)
-        # It may have been made by another member. Before anybody vouches for the file: a process that dies
-        # in between must not leave one that the next process believes and that is not this member's.
+        # The checkpoint may come from another member. Adopt the store before it is marked as trusted, so that a
+        # crash in between cannot leave a trusted file that belongs to another member.
         tables = open_tables(target)
         try:
             adopt(tables, Identity(config.cluster_id(), config.member_id()))
@@ -186,7 +186,7 @@ def _restore(
         _refuse_foreign(config, files, name)
         files.restore(name, str(directory), read_keys(config.encryption_key_file), make_store)
     except (DataDirMismatch, MissingEncryptionKey):
-        # Both rest on the description, which has no checksum but that of the whole file.
+        # Both errors depend on the description, which only the checksum of the whole file protects.
         files.verify(name)
         raise
 

@@ -1,4 +1,4 @@
-"""What both gateway processes do towards their node: messages, the store, readiness and draining.
+"""The side of both gateway processes that faces the node: messages, the store, readiness and draining.
 
 Order of one turn: messages of the node, what clients said, then everything the core wants sent. The node
 gets its messages before clients get answers, so that the cluster works meanwhile.
@@ -121,7 +121,7 @@ _Inbox = (
 #: Decodes what a gateway may be sent.
 INBOX: Final = UnionDecoder(_Inbox)
 
-#: The store is opened once apply has made it; asked for this often until then.
+#: Interval between attempts to open the store, until apply has created it.
 _STORE_RETRY_SECONDS: Final = 0.05
 #: While watch is held back, or its pipe is full, this is checked again this often.
 _WATCH_RETRY_SECONDS: Final = 0.005
@@ -228,7 +228,7 @@ def addressee_of(question: ToApply) -> Address:
 
 
 class GatewayActor(Actor, Generic[G]):
-    """A gateway towards its node; a subclass serves clients through its core.
+    """The base of both gateway actors, which talks to the node. A subclass serves clients through its core.
 
     A subclass overrides `perform`, and `admit_clients` if it must prepare for them.
     """
@@ -248,7 +248,7 @@ class GatewayActor(Actor, Generic[G]):
             self._audit_feed = AuditFeed(audit, self.mailbox)
         self._node_id = config.member_id()
         self._store: LmdbBackend | None = None
-        #: Not before apply has said that the store is what it should be.
+        #: When to open the store; infinity until apply has reported that the store is valid.
         self._open_store_at = float("inf")
         #: This member has published its name; until then clients are not served, and wait.
         self._is_published = False
@@ -260,7 +260,7 @@ class GatewayActor(Actor, Generic[G]):
         self.messages_per_turn_max = _MESSAGES_AT_ONCE
         #: Work delivered in this turn.
         self._delivered_work = 0
-        #: Bytes of responses that watch has sent and was not told of, and how many it is told of at once.
+        #: Bytes received from watch and not yet acknowledged, and the amount at which they are acknowledged.
         self._taken_bytes = 0
         self._taken_bytes_max = config.watch.queue_bytes_max // 8
         self._pacing = Pacing()
@@ -293,8 +293,8 @@ class GatewayActor(Actor, Generic[G]):
         if neighbour == RAFT:
             self._on_aside("", self.clock.now())
         if neighbour == APPLY:
-            # Apply may put a new file in the place of one it does not trust. It has done so, or
-            # not, by the time it sends its first message: the member table.
+            # Apply may replace a file that it does not trust. That is settled by the time it sends its first
+            # message, the member table.
             self._close_store()
 
     def handle(self, sender: Address, message: Message, now: float) -> None:
@@ -332,7 +332,7 @@ class GatewayActor(Actor, Generic[G]):
         was_contradicted = self._core.service.standing.info.contradiction
         self._core.step_node(info, now)
         if info.contradiction and not was_contradicted:
-            # Its watchers would wait for ever; their clients resume at another member.
+            # The gateway's watchers would wait for ever, so make their clients resume at another member.
             self._core.say_goodbye()
 
     def _on_role(self) -> None:
@@ -452,7 +452,7 @@ class GatewayActor(Actor, Generic[G]):
         to_watch: list[ToWatch],
         now: float,
     ) -> None:
-        """Send the core's messages; it hears of those that nobody takes."""
+        """Send the core's messages, and tell the core about those that could not be sent."""
         core, send = self._core, self.mailbox.send_encoded
         if core.slow_requests.kept:
             self._slow_log.write(core.slow_requests)
@@ -466,7 +466,7 @@ class GatewayActor(Actor, Generic[G]):
                 core.service.not_sent(question, now)
         if self._taken_bytes >= self._taken_bytes_max:
             self._tell_taken(now)
-        # A watch that is down is told all when it is back.
+        # If watch is down, the streams are registered again when it returns.
         for request in to_watch:
             send(WATCH, encode(request))
         if to_watch or not core.watches.has_room:
@@ -496,7 +496,7 @@ class GatewayActor(Actor, Generic[G]):
         self.is_draining = True
         seconds = request.drain_seconds * _DRAIN_SHARE
         if not self._core.service.has_leader:
-            # Little can be answered, so little is waited for.
+            # Without a leader few requests can finish, so wait only briefly.
             seconds /= 10
         self._stop_at = now + seconds
         self._core.drain(now, seconds)

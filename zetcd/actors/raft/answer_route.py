@@ -1,4 +1,4 @@
-"""The way of an answer back to the gateway that asked, at whatever member it is."""
+"""Routes a response back to the gateway that asked, on whichever member that gateway runs."""
 
 from __future__ import annotations
 
@@ -20,7 +20,7 @@ class AnswerRoute:
         self._start_id = setting.config.start_id
 
     def send(self, answer: LeaderAnswer | ChangeMemberRefused) -> None:
-        """Send an answer on its way; that of a gateway that is gone is dropped."""
+        """Forward a response towards its origin. A response for a dead gateway is dropped."""
         origin = answer.origin
         if origin.node_id != self._node_id:
             self._links.send(origin.node_id, encode(answer), kind=KIND_CONTROL)

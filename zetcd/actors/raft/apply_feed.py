@@ -31,7 +31,7 @@ class ApplyFeed:
         #: Committed, and not yet handed to apply because nobody waits for it.
         self.batched: list[StorageApply] = []
         self._batched_count = 0
-        #: Incarnation of apply that it is meant for.
+        #: The incarnation of apply for which the batch is meant.
         self._batched_for = 0
 
     def add(self, committed: StorageApply, *, is_urgent: bool) -> None:
@@ -50,12 +50,12 @@ class ApplyFeed:
     def hand_over(self) -> None:
         """Give apply everything batched for it.
 
-        Not while it leaves its pipe full: then it gets it all at once when there is room again.
+        While apply's pipe is full, nothing is sent. Apply then gets everything at once when there is room again.
         """
         if not self.batched or self._mailbox.backlog(APPLY):
             return
         if self._mailbox.incarnation_of(APPLY) != self._batched_for:
-            # A new one has said `Hello`, which comes later in this turn: it says first where it stands.
+            # A new apply has sent `Hello`, which is handled later in this turn. It must report its position first.
             return
         if len(self.batched) == 1:
             self._mailbox.send(APPLY, self.batched[0])

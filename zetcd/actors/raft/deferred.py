@@ -19,7 +19,7 @@ from zetcd.raft.ready import RefusalReason
 
 #: Far more than followers send: each of their gateways waits for results after a few batches.
 DEFERRED_BYTES_MAX: Final = 128 * 1024 * 1024
-#: What a message costs beside its proposals.
+#: Overhead of a message, in addition to its proposals.
 _MESSAGE_BYTES: Final = 256
 
 
@@ -54,7 +54,7 @@ class Deferred:
             self._bytes -= size
 
     def _is_settled(self, core: RawNode, message: ForwardProposal, now: float) -> bool:
-        """Offer a message once; False: nothing has happened, and that may change."""
+        """Offer a message to the core once. Return False if it was refused, but a retry may succeed."""
         refusal = core.step_forwarded(message)
         if refusal is None:
             return True

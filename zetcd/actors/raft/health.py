@@ -41,7 +41,7 @@ _ELECTIONS_SECONDS: Final = 900.0
 
 
 class HealthExchange:
-    """The own report and those of the other members."""
+    """This member's health report, and those of the other members."""
 
     def __init__(self, config: Config, peers: Peers, links: PeerLinks) -> None:
         """Start without reports."""
@@ -69,12 +69,12 @@ class HealthExchange:
         self._led_term: Term = 0
 
     def set_condition(self, condition: NodeCondition) -> None:
-        """Take the supervisor's word on this node."""
+        """Record the node's condition, as the supervisor reports it."""
         self._condition = condition
         self._next_report = 0.0
 
     def set_downgrade(self, progress: DowngradeProgress) -> None:
-        """Take wal's word on a downgrade."""
+        """Record the progress of a downgrade, as wal reports it."""
         self._downgrade = progress
 
     def set_lagging(self, *, is_lagging: bool) -> None:
@@ -117,7 +117,7 @@ class HealthExchange:
         self._next_report = 0.0
 
     def tick(self, core: RawNode, now: float) -> ClusterView | None:
-        """Send the own report if it is due; then return the view, for the supervisor."""
+        """Send this member's report if it is due; then return the view, for the supervisor."""
         if now < self._next_report:
             return None
         self._next_report = now + _INTERVAL_SECONDS

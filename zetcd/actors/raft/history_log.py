@@ -1,4 +1,4 @@
-"""Logs the own history and the foreign ones that this member meets, and stops a member that must yield."""
+"""Logs this member's history and the foreign ones that it meets, and stops a member that must yield."""
 
 from __future__ import annotations
 
@@ -14,7 +14,7 @@ from zetcd.errors import ForeignHistory
 from zetcd.messages.raft import Greeting, History, HistoryOrigin
 from zetcd.raft.raw_node import RawNode
 
-#: A member that is merely behind takes a new member of an old version for foreign, for a moment.
+#: Delay before a warning. A lagging member briefly mistakes a new member of an old version for a foreign one.
 _PATIENCE_SECONDS: Final = 2.0
 _INTERVAL_SECONDS: Final = 30.0
 _OUTDATED: Final = (

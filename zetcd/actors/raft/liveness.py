@@ -32,9 +32,9 @@ class LivenessCheck:
             silence_ticks_max=config.election_ticks(),
             unstable_ticks_max=config.unstable_ticks_max(),
         )
-        #: Whoever hears wal or apply says so here.
+        #: The silence trackers. Code that receives a message from wal or apply records it here.
         self.wal, self.apply = self._liveness.wal, self._liveness.apply
-        #: The process that wal is; 0 = not known yet.
+        #: The pid of wal; 0 until it is known.
         self.wal_pid = 0
         self._apply_pid = 0
         self._was_fit = True
@@ -43,11 +43,11 @@ class LivenessCheck:
         self.stall = ""
 
     def set_repairing(self, repairing: Repairing) -> None:
-        """Take the supervisor's word on a repair."""
+        """Record the repair that the supervisor reports."""
         self._repair = f"it repairs its {repairing.part}" if repairing.part else ""
 
     def apply_started(self) -> None:
-        """Ask a new apply for its process id: one that is always at work is never asked because of silence."""
+        """Ask a new apply for its pid. A busy apply is never silent, so it would never be probed otherwise."""
         self.apply.heard()
         self._mailbox.send(APPLY, LivenessQuery())
 
@@ -61,7 +61,7 @@ class LivenessCheck:
             self.apply.heard()
 
     def tick(self, core: RawNode) -> None:
-        """Ask who is silent, and tell the core whether this node could do a leader's work."""
+        """Probe the silent actors, and tell the core whether this node is fit to lead."""
         questions = self._liveness.tick()
         if questions.wal:
             self._mailbox.send(WAL, LivenessQuery())
@@ -87,7 +87,7 @@ class LivenessCheck:
 
     def apply_activity(self) -> Activity | None:
         """Return what the process of apply does; None if that is not known."""
-        # Where both run in one process, as in the simulator, the kernel would speak of raft.
+        # If both actors run in one process, as in the simulator, the kernel would report raft's activity.
         return None if self._apply_pid in (0, os.getpid()) else activity_of(self._apply_pid)
 
     def _is_apply_busy(self) -> bool:

@@ -1,10 +1,10 @@
-"""Carries between wal and the core what may go of the log; part of the raft actor.
+"""Coordinates the release of the log between wal and the core; part of the raft actor.
 
     wal: mark durable ──► the core offers it ──► `LogRelease`: what nobody needs ──► wal: segments gone
                                                                                            │
                                               the core forgets what is gone ◄──────────────┘
 
-In this order: nobody is offered a snapshot behind which the log is about to go.
+This order ensures that no peer is offered a snapshot whose following entries are about to be deleted.
 """
 
 from __future__ import annotations
@@ -17,12 +17,12 @@ from zetcd.scalars import Index
 
 
 class RaftLogRelease:
-    """One log, one core, which may come later."""
+    """Connects wal's log to the core, which may be created later."""
 
     def __init__(self, send_to_wal: Callable[[LogRelease], bool]) -> None:
         """Begin without a core."""
         self._send = send_to_wal
-        #: Said by wal, and not yet done by the core; None = nothing.
+        #: The last mark from wal that the core has not processed yet, if any.
         self._marked: CheckpointMarked | None = None
         self._told: Index = 0
 
@@ -33,14 +33,14 @@ class RaftLogRelease:
             self.core_started(core)
 
     def core_started(self, core: RawNode) -> None:
-        """Let the core know of the newest mark, and wal of what it may let go of."""
+        """Tell the core about the newest mark, and tell wal how much of the log it may release."""
         if self._marked is not None:
             core.snapshot_available(self._marked.snapshot)
             self.compact(core)
         self.tell(core)
 
     def compact(self, core: RawNode) -> None:
-        """Let the core forget what wal has let go of; it does once it knows that apply has it."""
+        """Compact the core's log to match wal's. The core does so once it knows that the entries are applied."""
         if self._marked is None:
             return
         index = self._marked.first_index - 1
@@ -48,7 +48,7 @@ class RaftLogRelease:
             self._marked = None
 
     def tell(self, core: RawNode) -> None:
-        """Tell wal how far the log may go, if that is news."""
+        """Tell wal up to which index it may release the log, if that index has risen."""
         index = core.release_index()
         if index > self._told and self._send(LogRelease(index)):
             self._told = index

@@ -1,7 +1,7 @@
-"""What the raft actor of the leader does with a change of the membership that is asked for.
+"""How the leader's raft actor handles a requested membership change.
 
-It brings together what the rules (`zetcd.membership`) want to know: from the core, from apply's member
-table, and from the peers. Decided here, once, and then true for every member.
+It collects the inputs of the rules (`zetcd.membership`) from the core, from apply's member table and from the
+peers. The decision is made once, here, and then holds for every member.
 """
 
 from __future__ import annotations
@@ -80,7 +80,7 @@ class MemberChanges:
         )
 
     def _counted(self, core: RawNode, change: ConfChange, now: float) -> ZetcdError | None:
-        """Propose a change; return why not, None if that was done."""
+        """Propose a change. Return the reason for a refusal, or None."""
         refusal = self._propose(core, change, now)
         if core.is_leader and change.type is ConfChangeType.ADD_NODE and not change.context:
             if refusal is None:
@@ -120,7 +120,7 @@ class MemberChanges:
         return RequestTooManyRequests(refusal.name.lower().replace("_", " "))
 
     def _standing(self, status: CoreStatus, table: MemberTable, now: float) -> LeaderView:
-        # A member with a new log is there, but elects nobody yet.
+        # A member with a new log is reachable, but cannot vote yet.
         recovering = {peer.node_id for peer in status.progress if peer.is_recovering}
         return LeaderView(
             members=table.members,
@@ -134,8 +134,8 @@ class MemberChanges:
     def _hands_over(self, core: RawNode, now: float) -> bool:
         """Hand leadership over, for an election timeout; return whether that is still being tried.
 
-        A leader that is removed leads no more once that is committed. If the news of it were lost, the
-        others could still need the vote of a member that is gone.
+        A leader steps down once its own removal is committed. If the others missed that commit, they could still
+        need the vote of a member that is gone.
         """
         if now >= self._hand_over_until + _HAND_OVER_AGAIN * self._election_seconds:
             self._hand_over_until = now + self._election_seconds
@@ -144,7 +144,7 @@ class MemberChanges:
 
 
 def _is_table_of(table: MemberTable, status: CoreStatus) -> bool:
-    """Return whether apply's table is of the membership that raft knows.
+    """Return whether apply's table matches the membership that raft knows.
 
     A new incarnation of raft has not heard of any table yet.
     """

@@ -20,7 +20,7 @@ _LATENESS_SAMPLES_MAX: Final = 4_096
 
 
 class _Peer:
-    """What went to one peer and came from it."""
+    """Counters of the traffic to and from one peer."""
 
     __slots__ = ("failures", "heard_at", "heartbeat_at", "received", "round_trip", "sent")
 
@@ -29,7 +29,7 @@ class _Peer:
         self.received = 0
         self.failures = 0
         self.heard_at = float("-inf")
-        #: When the heartbeat left that is not answered yet; 0 = none.
+        #: When the unanswered heartbeat was sent; 0 if there is none.
         self.heartbeat_at = 0.0
         self.round_trip = Histogram.of(_ROUND_TRIP)
 
@@ -75,7 +75,7 @@ class RaftMetrics:
         peer.heard_at = now
 
     def answered(self, message: Message, sender: NodeID, now: float) -> None:
-        """Measure the way of a heartbeat there and back."""
+        """Measure the round-trip time of a heartbeat."""
         if type(message) is HeartbeatResp:
             peer = self._peer(sender)
             if peer.heartbeat_at:
@@ -128,7 +128,7 @@ class RaftMetrics:
 
     def facts(self, status: CoreStatus, tick_seconds: float) -> tuple[tuple[str, str], ...]:
         """Return term, role, leader, cursors and heartbeat jitter for `zetcd status`."""
-        # The latest thousandth; sorting all would hold up writes for half a millisecond.
+        # Take only the slowest thousandth, because sorting all ticks would delay writes by half a millisecond.
         late = nlargest(-(-len(self._lateness_ms) // 1000), self._lateness_ms) or [0.0]
         return (
             ("applied", str(status.applied)),

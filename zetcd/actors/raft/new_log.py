@@ -1,7 +1,7 @@
-"""Explains what a member waits for that serves nobody, and what to type. Never advises to delete data.
+"""Explains what a member that does not serve is waiting for, and what to do. It never advises deleting data.
 
-The log says it of a member with a new log, and the gateways, for ``/readyz``, of every one without a leader.
-When a new log counts is decided in `zetcd.raft.recovery`; here are only the words.
+A member with a new log writes the explanation to its log. Every member without a leader shows it in ``/readyz``.
+This module only has the texts; `zetcd.raft.recovery` decides when a new log counts.
 """
 
 from __future__ import annotations
@@ -92,7 +92,7 @@ class NewLogNotice:
     """Says now and then why this member's new log does not count, and who is missing while nobody leads."""
 
     def __init__(self, peers: Peers, mailbox: Mailbox, config: Config, now: float) -> None:
-        """Wait a while before the first word; ``peers`` know the names, ``mailbox`` leads to the gateways."""
+        """Delay the first notice. ``peers`` provides the names, and ``mailbox`` reaches the gateways."""
         self._peers = peers
         self._config = config
         self._log = structlog.get_logger()

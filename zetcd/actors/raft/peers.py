@@ -1,4 +1,4 @@
-"""A raft actor's dealings with other members that are not raft's: who, where, and who not.
+"""The raft actor's peer handling outside the Raft protocol: addresses, introductions and rejections.
 
     links follow the member table, and what members say of themselves    `PeerTable`
     they lead to addresses, which the supervisor looks up                `AddressBook`
@@ -7,7 +7,7 @@
     a removed member is ignored, and is told so                          `PeerRejected`
     a node that is about to join asks who the members are                `MembersQuery`
 
-Must never wait, and never answer more often than its intervals say: anybody can send frames.
+This code must never wait. It must also limit the rate of its answers, because anybody can send frames.
 """
 
 from __future__ import annotations
@@ -85,7 +85,7 @@ class Peers:
         now: float,
         tell_supervisor: Callable[[NamesWanted], object],
     ) -> None:
-        """Know nobody but through ``links``; the supervisor looks names up, see `found`."""
+        """Connect to peers through ``links``. The supervisor resolves their host names; see `found`."""
         self._config = config
         self._links = links
         self._node_id: NodeID = config.member_id()
@@ -96,13 +96,13 @@ class Peers:
         self._next_care = now
         for member_id, urls in config.identity.peers if config.identity is not None else ():
             if member_id != self._node_id:
-                # Or a node that joins could not answer its leader before that introduces itself.
+                # Otherwise a joining node could not answer its leader until the leader had introduced itself.
                 self.table.introduce(PeerIntroduction(member_id, urls))
         #: When each sender was heard last.
         self.heard_at: dict[NodeID, float] = {}
         #: Ids of those who were removed.
         self.removed: frozenset[NodeID] = frozenset()
-        #: The newest word of a commit alone to each peer, encoded.
+        #: The newest commit update that was sent to each peer, encoded.
         self.last_news: dict[NodeID, bytes] = {}
         #: Recently removed members, each with the time until which it stays a peer.
         self._leaving: dict[NodeID, tuple[Member, float]] = {}
@@ -114,7 +114,7 @@ class Peers:
         self._awaits_core = False
         #: The members that were sent this member's address since they became reachable.
         self._greeted: set[NodeID] = set()
-        #: What they are told.
+        #: The introduction that is sent to other members.
         self._introduction = self._own_introduction()
         self._next_rejection = now
         self._next_answer = now
@@ -163,7 +163,7 @@ class Peers:
     # --- who and where ----------------------------------------------------------------------------
 
     def update(self, table: MemberTable, now: float) -> MemberTable:
-        """Take apply's word; return whom to send to, and where, for wal."""
+        """Accept apply's member table; return the peers and their addresses, for wal."""
         peers = {each.id for each in self.table.members()}
         self.table.update(table)
         own = self._own_introduction()
@@ -181,7 +181,7 @@ class Peers:
         return self.connect()
 
     def introduced(self, introduction: PeerIntroduction) -> MemberTable | None:
-        """Take a member's own word; return whom to send to, None = as before."""
+        """Accept a member's introduction; return the peers to send to, or None if they are unchanged."""
         is_connected = self._links.is_connected(introduction.sender)
         if not self.table.introduce(
             replace(introduction, greeting=None), is_connected=is_connected
@@ -214,7 +214,7 @@ class Peers:
         self._next_care = 0.0
 
     def found(self, answer: NameFound) -> MemberTable | None:
-        """Take where a name leads; return whom to send to, None = as before."""
+        """Accept a resolved host name; return the peers to send to, or None if they are unchanged."""
         if not self._addresses.answer(answer.name, answer.addresses):
             return None
         self._log.info("found the address of a peer", host=answer.name, addresses=answer.addresses)
@@ -229,7 +229,7 @@ class Peers:
         return replace(offer, source_urls=self._addresses.numeric(urls))
 
     def advance(self, now: float) -> MemberTable | None:
-        """Say what is due, and maintain the links; return whom to send to, None = as before."""
+        """Send what is due and maintain the links; return the peers to send to, or None if they are unchanged."""
         self.log_warnings(now)
         self.introduce(now)
         self.notify_removed(now)
@@ -255,8 +255,8 @@ class Peers:
     def notify_removed(self, now: float) -> None:
         """Resend the last commit to removed members, so that they learn of their removal.
 
-        Raft says it once, and has no more to do with them. It may be lost, or overtake the entry that it
-        is about: then its clients would not learn what became of a removal that was asked for there.
+        Raft sends that commit only once. The message may be lost, or overtake the entry that it commits. A client
+        that requested the removal at the removed member would then never learn the outcome.
         """
         if not self._leaving or now < self._next_farewell:
             return
@@ -277,7 +277,7 @@ class Peers:
         )
 
     def heard(self, sender: NodeID, now: float) -> bool:
-        """Note that a frame of ``sender`` is here; return whether to look at it."""
+        """Record a frame from ``sender``; return whether to handle it."""
         if sender in self.removed:
             self._reject(sender, now)
             return False
@@ -358,7 +358,7 @@ class Peers:
         self._links.send_once(urls, 0, encode(answer), kind=KIND_JOIN)
 
     def _addresses_of_stranger(self, urls: tuple[str, ...], now: float) -> tuple[str, ...]:
-        """Return where to reach a node that is no member; what is not known yet will be when it asks again."""
+        """Return the addresses of a non-member. Unknown names are resolved in time for its next query."""
         self._addresses.keep_stranger(urls, now)
         self._next_care = 0.0
         return self._addresses.numeric(urls)

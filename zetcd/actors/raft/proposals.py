@@ -19,7 +19,7 @@ class Proposals:
     def __init__(self, mailbox: Mailbox, config: Config) -> None:
         """Start empty."""
         self._mailbox = mailbox
-        #: About what one call of the core may hold.
+        #: Approximate size limit of the proposals in one call of the core.
         self._group_bytes_max = config.raft.append_bytes_max
         self.deferred = Deferred(config.request_timeout_seconds())
         #: This node's proposals with their senders, and the followers' proposals; both in order.

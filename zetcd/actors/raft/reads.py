@@ -69,14 +69,14 @@ class Reads:
     def leader_changed(self, info: LeaderInfo) -> None:
         """Note who leads."""
         if info.term != self._info.term:
-            # A lessor's word is void in every other term; so may be the end of the log.
+            # A lessor's proposals are void in any other term, and the end of the log may be replaced.
             self._lessor_index = 0
         self._info = info
 
     def lessor_restarted(self) -> None:
         """Let a new lessor of this term answer nothing before what its predecessor proposed is applied.
 
-        That may end leases which the new one, not knowing of it, would renew.
+        Those proposals may revoke leases that the new lessor would otherwise renew.
         """
         if self._core is not None:
             self._lessor_index = self._core.status().last_index

@@ -17,8 +17,8 @@ _ROUND_SEED_BITS: Final = 62
 def raft_options(config: Config, rng: random.Random, started_ms: int = 0) -> RaftOptions:
     """Return the core's options.
 
-    The ids of read rounds begin anywhere: one that was used before the data directory was lost, and whose
-    answer is late, must confirm nothing.
+    The ids of read rounds start at a random value, so that a late response to a round from before the loss of the
+    data directory confirms nothing.
     """
     raft = config.raft
     return RaftOptions(

@@ -97,13 +97,13 @@ class Checkpointer:
         #: `LogSize.bytes_since_mark` when the draft began.
         self._log_bytes_before = 0
         self._verification: Verification | None = None
-        #: Durable and not yet marked.
+        #: A checkpoint that is durable, but not yet marked in the log.
         self._unmarked: CheckpointInfo | None = None
         #: Index of the newest mark known of; that of a snapshot from another member may be newer than ours.
         self._marked_index: Index = 0
         #: Index of the newest mark for which wal was told what the kept checkpoints need; None = of none.
         self._told_mark: Index | None = None
-        #: Checkpoints that turned out to be damaged: they count as missing.
+        #: Checkpoints that turned out to be damaged, and are treated as missing.
         self._damaged: list[CheckpointName] = []
         self._newest: CheckpointInfo | None = None
         self._next_poll = 0.0
@@ -119,19 +119,19 @@ class Checkpointer:
 
     @property
     def history(self) -> HistoryReader | None:
-        """The reader for which the store must keep its history; None = it need not."""
+        """The reader for which the store must keep its history, if any."""
         return None if self._draft is None else self._draft.history
 
     # --- input -----------------------------------------------------------------------------------
 
     def wal_started(self) -> None:
-        """Forget what a wal that is gone said."""
+        """Forget the reports of the previous wal process."""
         self._log_size = None
         self._told_mark = None
         self._next_mark = 0.0
 
     def store_closes(self) -> None:
-        """Give up a copy that is not whole: nobody keeps the state that it reads."""
+        """Abandon an unfinished copy, because the state that it reads is no longer kept."""
         if self._draft is not None and self._draft.is_copying:
             self._draft.close()
             self._draft = None
@@ -200,7 +200,7 @@ class Checkpointer:
             self._applied_index = load_consistent_index(transaction)
             version = load_cluster_version(transaction)[0]
             if awaits_conversion(transaction):
-                # A downgrade takes the next checkpoint for one that the previous release can read.
+                # A downgrade would assume that the previous release can read the next checkpoint.
                 return
         newest = self._newest = self._newest_info()
         index = 0 if newest is None else newest.snapshot.index
@@ -226,7 +226,7 @@ class Checkpointer:
             with store.read() as transaction:
                 has_changed = load_cluster_version(transaction)[0] != version
             if has_changed:
-                # It may be of a store that awaits its conversion.
+                # The draft may come from a store that has not been converted yet.
                 self._drop_draft()
 
     def _newest_info(self) -> CheckpointInfo | None:
@@ -323,7 +323,7 @@ class Checkpointer:
         if self._kept_count(info) > 1:
             self._offer(info)
         else:
-            # Its mark removes the only other one.
+            # Verify it first, because marking this checkpoint removes the only other one.
             self._read_back(info)
 
     def _drop_draft(self) -> None:
@@ -333,7 +333,7 @@ class Checkpointer:
         self._files.discard_draft()
 
     def _give_up(self, error: OSError, now: float) -> None:
-        """Do without this checkpoint: the disk may be full. The log still has everything."""
+        """Abandon this checkpoint, for example because the disk is full. The log still has everything."""
         self._drop_draft()
         self.failed_count += 1
         # If the directory was removed, the member has no checkpoint at all.
@@ -355,7 +355,7 @@ class Checkpointer:
         self._verification = None
 
     def _offer(self, info: CheckpointInfo) -> None:
-        """Let it be marked, unless a newer one is: then it may be gone already."""
+        """Queue a checkpoint for marking, unless a newer one is marked, in which case it may be gone already."""
         self._unmarked = info if info.snapshot.index > self._marked_index else None
 
     def _mark(self, info: CheckpointInfo, now: float) -> None:

@@ -36,9 +36,9 @@ from zetcd.snapshot.checkpoint_format import PARTIAL_SUFFIX
 
 #: Bytes of one part: what a gateway holds for a client that reads slowly.
 PART_BYTES: Final = 256 * 1024
-#: Files at once; each is as large as what the store holds.
+#: Limit on concurrent snapshot files. Each is as large as the store's content.
 BACKUPS_MAX: Final = 4
-#: A file that nobody reads on is removed.
+#: A file is removed if its client reads nothing for this long.
 IDLE_SECONDS_MAX: Final = 60.0
 #: A request waits this long for the store: apply replaces its file at a start, a conversion and a defragmentation.
 STORE_SECONDS_MAX: Final = 5.0
@@ -62,9 +62,9 @@ class _Backup:
     #: Does the work until the file is whole; None = it waits for the store, since ``used_at``.
     steps: Generator[None, None, None] | None = None
     file: File | SecretFile | None = None
-    #: Bytes with the digest; 0 = not whole yet.
+    #: Size of the file including its digest; 0 until the file is complete.
     total_bytes: int = 0
-    #: Requests that wait until it is.
+    #: Requests that wait for the file to be complete.
     waiting: list[SnapshotRead] = field(default_factory=list)
     writes: WriteBehind | None = None
     #: Set while the store is read.
@@ -123,13 +123,13 @@ class Backups:
 
     @property
     def history(self) -> HistoryReader | None:
-        """The reader for which the store must keep its history; None = it need not."""
+        """The reader for which the store must keep its history, if any."""
         return next((each.history for each in self._backups.values() if each.history), None)
 
     # --- requests -----------------------------------------------------------------------------------
 
     def read(self, sender: Address, request: SnapshotRead, now: float) -> None:
-        """Answer with a part; the one that a client begins with takes as long as the file does."""
+        """Answer with a part of a snapshot. The first request waits until the whole file has been made."""
         if not request.snapshot_id:
             self._begin(sender, request, now)
             return

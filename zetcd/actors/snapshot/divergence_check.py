@@ -51,9 +51,9 @@ _STORE_RETRY_SECONDS: Final = 0.5
 _STEP_PAUSE_SECONDS: Final = 0.025
 #: A step may be lost; it is proposed again after this time.
 _STEP_RETRY_SECONDS: Final = 1.0
-#: Fewer have nothing to compare.
+#: A smaller cluster has nothing to compare.
 _MEMBERS_MIN: Final = 2
-#: What a float holds exactly.
+#: The limit up to which a float holds integers exactly.
 _ROUND_SEED_MAX: Final = 1 << 53
 
 
@@ -99,7 +99,7 @@ class DivergenceCheck:
         self._passed_time = 0
         #: The round under way; only on the leader.
         self._round: Round | None = None
-        #: Ids of rounds begin anywhere: a late answer to an earlier process must not fit.
+        #: Round ids start at a random value, so that a late answer to an earlier process does not match.
         self._last_round_id = int(rng.random() * _ROUND_SEED_MAX)
         self._last_batch_id = 0
         #: Compact revision of the store when the round began, and the last one that was said to be compared.
@@ -111,7 +111,7 @@ class DivergenceCheck:
     # --- input -----------------------------------------------------------------------------------
 
     def leader_info(self, info: LeaderInfo, now: float) -> None:
-        """Begin or stop to run rounds."""
+        """Start or stop running comparison rounds."""
         is_leading = info.role is Role.LEADER
         if is_leading and not self._is_leading:
             self._schedule.lead(now)
@@ -195,7 +195,7 @@ class DivergenceCheck:
             members = tuple(load_members(transaction).values())
             digest = load_digest(transaction, state.consistent_index)
             alarms = load_alarms(transaction)
-        # The digest begins again when the alarm is turned off, of which nobody tells.
+        # The digest restarts when the alarm is cleared, and no message announces that.
         self._step_at = min(self._step_at, now)
         if len(members) < _MEMBERS_MIN:
             self._schedule.skip(now)
@@ -233,7 +233,7 @@ class DivergenceCheck:
             self._raise_alarms(alarms, result.applied, backend)
 
     def _announce(self, result: RoundResult, differing: tuple[tuple[NodeID, Index], ...]) -> None:
-        """Tell all members what came of a round; this one last, as a repair ends this process."""
+        """Send a round's result to all members. This member comes last, because a repair ends this process."""
         # Whether a digest is complete was read from this member's store.
         is_complete = self._is_complete and self._node_id in result.agreeing
         found = (result.applied, result.agreeing, differing, is_complete)
@@ -244,7 +244,7 @@ class DivergenceCheck:
         self.result(DigestResult(self._node_id, self._node_id, *found, is_passed))
 
     def _deliver(self, answer: HashAnswer, now: float) -> None:
-        """Give an answer to the leader's round, here or there."""
+        """Deliver an answer to the leader's round, whether the leader is local or remote."""
         if answer.to != self._node_id:
             self._send(answer)
         elif self._round is not None:

@@ -21,7 +21,7 @@ from zetcd.scalars import NodeID, Revision
 
 #: Records hashed in one slice: about two milliseconds, unless they are large.
 SLICE_RECORDS: Final = 1_000
-#: Rest after a slice, in lengths of that slice.
+#: Pause after a slice, as a multiple of the slice's duration.
 REST_FACTOR: Final = 9
 #: A revision that is not there yet is polled for after this long.
 BEHIND_PAUSE_SECONDS: Final = 0.1
@@ -110,7 +110,7 @@ class HashJobs:
         job = next((each for each in self._jobs.values() if not each.is_over), None)
         if job is None or now < self._rest_until:
             return None
-        # The next slice is another one's turn.
+        # Move the job to the back, so that another job gets the next slice.
         self._jobs[job.query.sender] = self._jobs.pop(job.query.sender)
         began = self._clock.now()
         self._step(job, backend)

@@ -1,7 +1,7 @@
 """Removes the file that a defragmentation has replaced.
 
-The disk takes long to give up a large file: 0.4 s for 120 MB beside other writes. The process that closes it last
-waits for that. This actor may wait for the disk, so it removes the file when every reader has opened the new one.
+Freeing a large file is slow: 0.4 s for 120 MB during other writes. The process that closes it last pays that cost.
+This actor is allowed to wait for the disk, so it removes the file once every reader has opened the new one.
 """
 
 from __future__ import annotations
@@ -23,19 +23,19 @@ class ReplacedStores:
     """What is left of the earlier stores in a directory."""
 
     def __init__(self, directory: Path, filesystem: FileSystem) -> None:
-        """Look beside ``directory``, which has the store of today."""
+        """Look for old stores next to ``directory``, which holds the current one."""
         self._directory = directory
         self._filesystem = filesystem
         self._left: list[Path] = []
         self._remove_at = float("inf")
 
     def store_replaced(self, now: float) -> None:
-        """Note that there is another one."""
+        """Record that the store has been replaced again."""
         self._left = replaced_stores(self._directory)
         self._remove_at = now + _PAUSE_SECONDS
 
     def advance(self, now: float) -> None:
-        """Remove them when it is time."""
+        """Remove the old stores once their delay has passed."""
         if now >= self._remove_at:
             self._remove_at = float("inf")
             for left in self._left:

@@ -55,7 +55,7 @@ class _Rounds:
     progress: float = 0.0
     #: Wall time at which this round began; 0 = it has found damage.
     began_at: float = 0.0
-    #: The same of the last round that has read everything and found nothing; 0 = there is none.
+    #: Start time of the last round that read everything and found no damage; 0 if there is none.
     intact_at: float = 0.0
     findings: int = 0
 
@@ -66,7 +66,7 @@ class _Rounds:
 
 
 class Scrubber:
-    """The owner hands in the store and what wal says, and calls `advance` once a turn."""
+    """Scrubs a member's files. The owner passes in the store and wal's reports, and calls `advance` once a turn."""
 
     def __init__(
         self,
@@ -88,7 +88,7 @@ class Scrubber:
         self._rest_until = 0.0 if is_on else float("inf")
         self._store: Backend | None = None
         self._log_size: LogSize | None = None
-        #: How often wal has said that.
+        #: Number of `LogSize` reports received from wal.
         self._log_sizes = 0
 
     def set_store(self, store: Backend | None, now: float) -> None:
@@ -188,7 +188,7 @@ class Scrubber:
         for position, (name, end) in enumerate(segments):
             progress = position / len(segments)
             if (yield from self._segment(name, end, progress)):
-                # It may have been released, or its header rewritten. wal's next word may predate the read.
+                # The segment may have been released, or its header rewritten. wal's next report may predate the read.
                 known = self._log_sizes + 2
                 while self._log_sizes < known:
                     yield None
@@ -230,7 +230,7 @@ class Scrubber:
 
 
 def _reason(error: CorruptCheckpoint | WalCorruption | OSError) -> str:
-    """Return why a file is damaged; raise an error that says nothing against the file."""
+    """Return why a file is damaged. Re-raise an error that does not indicate damage."""
     if not isinstance(error, OSError):
         return error.detail
     if error.errno != errno.EIO:

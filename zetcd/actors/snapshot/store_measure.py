@@ -14,7 +14,7 @@ from zetcd.mvcc.backend import ReadTransaction
 from zetcd.mvcc.budget import Meter
 from zetcd.mvcc.view import View
 
-#: About what a change takes beside its key and value: headers, and its entry in the index.
+#: Approximate overhead of a change: its headers, and its entry in the index.
 _CHANGE_BYTES: Final = 100
 
 

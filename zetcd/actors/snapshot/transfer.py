@@ -42,7 +42,7 @@ from zetcd.snapshot.sending import Due, Sender, SendingOptions
 
 #: However low the rate, this many chunks leave in a second: a receiver takes silence for a dead connection.
 _CHUNKS_PER_SECOND_MIN: Final = 4
-#: What a frame has beside the bytes of a chunk.
+#: Overhead of a frame, in addition to its chunk.
 _FRAME_OVERHEAD_BYTES: Final = 1024
 #: Requests of one receiver that wait; its window is smaller.
 _REQUESTS_MAX: Final = 64
@@ -84,7 +84,7 @@ def receiving_options(config: Config) -> ReceivingOptions:
 
 
 def listen_url(config: Config) -> str:
-    """Return where peers fetch that do not do so at the peer port; with TLS it is the peer port all the same."""
+    """Return the URL for peers that do not fetch through the peer port. With TLS, they use that port anyway."""
     if _secure_url(config):
         return f"ipc://{inbound_path(config.pipe_dir(), Channel.SNAPSHOT)}"
     host = peer_endpoint(config.listen_peer_urls[0]).rpartition(":")[0]
@@ -123,7 +123,7 @@ class _Present(NamedTuple):
 
 
 class SnapshotTransfer:
-    """Both halves: one transfer in, any number out."""
+    """Sends and fetches snapshots: one incoming transfer at a time, and any number of outgoing ones."""
 
     def __init__(  # noqa: PLR0913 - what it works with, and whom it informs
         self,
@@ -168,9 +168,9 @@ class SnapshotTransfer:
     # --- fetching ----------------------------------------------------------------------------------
 
     def fetch(self, offer: InstallSnapshot, now: float) -> None:
-        """Fetch what a leader offers, unless it is here and whole; one at a time, the first one first."""
+        """Fetch an offered snapshot, unless an intact copy is here. A transfer in progress is finished first."""
         if self._receiver is not None:
-            # The same one, or another: what is on its way is nearer than what is not.
+            # Whichever snapshot is offered, the transfer in progress will finish sooner than a new one.
             self._receiver.offer = self._newer_offer(self._receiver.offer, offer)
         elif self._present is not None:
             self._present = self._present._replace(
@@ -202,7 +202,7 @@ class SnapshotTransfer:
         )
 
     def _examine(self, offer: InstallSnapshot, now: float) -> None:
-        """Begin to verify what is here: raft would restart its log on the strength of it."""
+        """Start verifying the local copy, because raft would restart its log from it."""
         name = name_of(offer.snapshot)
         try:
             self._present = _Present(offer, self._files.verification(name))
@@ -392,7 +392,7 @@ class SnapshotTransfer:
             try:
                 self._advance_fetch(self._receiver, self._incoming, now)
             except OSError as error:
-                # The disk may be full. What has come goes, and the leader offers it again.
+                # The disk may be full. Discard the received data; the leader will offer the snapshot again.
                 self._incoming.restart()
                 self._end_fetch(self._receiver, str(error))
         else:

@@ -22,7 +22,7 @@ _SUMMARY_DECODER = msgspec.json.Decoder(Summary)
 
 
 def read_hold(path: str) -> Hold | None:
-    """Return what an archive says to the log; None: there is no archive."""
+    """Return the archiver's hold on the log; None if there is no archive."""
     try:
         descriptor = os.open(path, os.O_RDONLY | os.O_CLOEXEC)
     except FileNotFoundError:
@@ -54,7 +54,7 @@ def read_summary(wal_dir: Path) -> Summary | None:
 
 
 def wanted_checkpoint(wal_dir: Path) -> Index:
-    """Return the entry from which on the archiver asks for a checkpoint; 0 = it asks for none."""
+    """Return the minimum index of the checkpoint that the archiver asks for; 0 if it asks for none."""
     summary = read_summary(wal_dir)
     return 0 if summary is None else summary.checkpoint_wanted
 
@@ -75,8 +75,8 @@ def write_summary(wal_dir: Path, summary: Summary) -> None:
 class ArchiveHold:
     """The file of one member, which one process may write at a time.
 
-    The line is written over the one before it: a reader that sees half of it, or a loss of power that leaves half,
-    costs disk only.
+    The line is overwritten in place. If a reader sees half of it, or a power loss leaves half, the log is merely
+    kept for longer.
     """
 
     def __init__(self, wal_dir: Path) -> None:
@@ -111,7 +111,7 @@ class ArchiveHold:
             return False
 
     def write(self, hold: Hold) -> None:
-        """Say how far the archive is, durably."""
+        """Durably record the archive's progress."""
         os.pwrite(self._descriptor, encode_hold(hold), 0)
         os.fdatasync(self._descriptor)
 

@@ -46,12 +46,12 @@ class TablesCopy(Protocol):
         """Return up to ``size`` bytes from ``offset``; fewer only at the end.
 
         Raises:
-            OSError: the store has hardly any room left; it has more when this moment is let go of.
+            OSError: the store is almost out of space; closing this copy frees some.
         """
         ...
 
     def close(self) -> None:
-        """Let go of that moment."""
+        """Release the state that was being copied."""
         ...
 
 
@@ -60,7 +60,7 @@ class CheckpointSource(Protocol):
 
     @property
     def keys(self) -> EncryptionKeys | None:
-        """Those that decrypt it."""
+        """The keys that decrypt the store."""
         ...
 
     def read(self) -> ReadTransaction:
@@ -92,7 +92,7 @@ StoreMaker = Callable[[str, EncryptionKeys | None], NewStore]
 
 
 def described(transaction: ReadTransaction) -> TablesDescription:
-    """Return how far a store is."""
+    """Return the position and revisions of a store."""
     state = load_state(transaction)
     conf_state = load_conf_state(transaction)
     snapshot = SnapshotMetadata(state.consistent_index, state.applied_term, conf_state)

@@ -1,8 +1,8 @@
 """Checkpoint files: making, listing, verifying, restoring and removing them.
 
-A checkpoint has its name only when all of it is durable: it is written under a name that ends in
-``.partial``, synced, renamed, and then the directory is synced. So whatever has a checkpoint's name is
-whole, unless the disk damaged it later; the digest tells.
+A checkpoint gets its final name only when all of it is durable: it is written under a name that ends in
+``.partial``, synced and renamed, and then the directory is synced. So a file with a checkpoint's name is complete,
+unless the disk damaged it later, which the digest reveals.
 
 Long tasks run in slices, so that the caller stays responsive: `CheckpointDraft`, `Verification`.
 Must never change a file that has its name.
@@ -62,8 +62,8 @@ _DRAFT_NAME: Final = f"own{PARTIAL_SUFFIX}"
 class CheckpointDraft:
     """A checkpoint that is being made; `step` until it returns the finished one.
 
-    First the copy, soon, because the store must keep the copied state until it is done. Then the disk.
-    The caller spaces the steps; `is_copying` tells which they are.
+    The store is copied first, and quickly, because it must keep the copied state until then. The file is flushed
+    afterwards. The caller paces the steps, and `is_copying` tells which phase they are in.
     """
 
     def __init__(
@@ -97,7 +97,7 @@ class CheckpointDraft:
 
     @property
     def history(self) -> HistoryReader | None:
-        """The reader for which the store must keep its history; None = it need not."""
+        """The reader for which the store must keep its history, if any."""
         return None if self._content is None else self._content.history
 
     def step(self) -> CheckpointInfo | None:
@@ -229,7 +229,7 @@ class CheckpointFiles:
         self.cluster_id = cluster_id
         #: Returns the id of the history that a new checkpoint belongs to.
         self.history_id: Callable[[], int] = lambda: 0
-        #: Bytes of one step of whatever is long.
+        #: Bytes that a long operation processes in one step.
         self.slice_bytes = slice_bytes
 
     def prepare(self) -> None:
@@ -246,10 +246,10 @@ class CheckpointFiles:
         self.filesystem.sync_directory(self.directory)
 
     def require_room(self, wanted_bytes: int = 0) -> None:
-        """Return if a copy may take ``wanted_bytes`` more.
+        """Check that a copy may use ``wanted_bytes`` more disk space.
 
         Raises:
-            OSError: log and store need them.
+            OSError: the log and the store need that space.
         """
         room = self.filesystem.room(self.directory)
         if room < wanted_bytes:
@@ -275,7 +275,7 @@ class CheckpointFiles:
         return self.filesystem.open(self.path(str(name)), is_read_only=True)
 
     def info(self, name: CheckpointName) -> CheckpointInfo:
-        """Return what a checkpoint says of itself, without reading its tables.
+        """Return a checkpoint's metadata, without reading its tables.
 
         Raises:
             CorruptCheckpoint: trailer or description are damaged, or of another cluster.
@@ -346,8 +346,8 @@ class CheckpointFiles:
         """Turn a partial file, whose content is durable and verified, into a checkpoint, durably.
 
         Raises:
-            OSError: it does not have its name.
-            DiskFailed: it has its name, and nobody knows for how long; nobody may count on it.
+            OSError: the rename failed.
+            DiskFailed: the rename may not be durable, so the checkpoint must not be relied on.
         """
         self.filesystem.rename(self.path(partial_name), self.path(str(name)))
         try:
@@ -397,8 +397,8 @@ class CheckpointFiles:
     ) -> CheckpointName | None:
         """Return the oldest of the ``keep`` newest checkpoints that the log has marked.
 
-        Those above the newest mark do not count: theirs may be on its way. Nor do those that are known
-        to be damaged. None if there are fewer than ``keep``.
+        Checkpoints above the newest mark do not count, because their marks may still be pending. Neither do those
+        known to be damaged. The result is None if fewer than ``keep`` remain.
         """
         marked = [name for name in self.names() if name.index <= marked_index]
         whole = [name for name in marked if name not in damaged]
@@ -410,7 +410,7 @@ class CheckpointFiles:
         self.filesystem.sync_directory(self.directory)
 
     def prune(self, oldest: CheckpointName) -> int:
-        """Remove the checkpoints that are older than ``oldest``; return how many went."""
+        """Remove the checkpoints that are older than ``oldest``; return how many were removed."""
         dispensable = [name for name in self.names() if name < oldest]
         for name in dispensable:
             # A damaged one may just have been moved aside.
@@ -422,7 +422,7 @@ class CheckpointFiles:
 
 
 def read_info(file: ReadableFile, name: CheckpointName, cluster_id: int) -> CheckpointInfo:
-    """Return what an open checkpoint says of itself.
+    """Return the metadata of an open checkpoint.
 
     Raises:
         CorruptCheckpoint: trailer or description are damaged, or of another cluster.

@@ -57,7 +57,7 @@ def set_log_aside(files: FileSystem, directory: str, target: str) -> None:
 
 
 def has_later_format(files: FileSystem, directory: str) -> bool:
-    """Return whether a later release has written to the log in ``directory``: that is no damage."""
+    """Return whether a later release has written to the log in ``directory``, which is not damage."""
     with suppress(FileNotFoundError):
         for name in segment_names(files, directory):
             with closing(files.open(f"{directory}/{name}", is_read_only=True)) as file:

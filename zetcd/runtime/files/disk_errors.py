@@ -1,4 +1,4 @@
-"""The words about a disk that refuses a write, or has no room for a copy: what, where, what to do."""
+"""Error messages for a disk that refuses a write or lacks space for a copy, with advice on what to do."""
 
 from __future__ import annotations
 
@@ -21,7 +21,7 @@ def described(error: OSError) -> str:
 
 
 def no_room(path: str, wanted_bytes: int, room_bytes: int) -> OSError:
-    """Return the error of a copy that would take what log and store need next.
+    """Return the error for a copy that would use space that the log and the store need.
 
     Args:
         path: Where the copy is made.

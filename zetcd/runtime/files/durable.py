@@ -1,7 +1,7 @@
-"""Files and directories; the log's only door to the operating system.
+"""Files and directories; the log's only interface to the operating system.
 
-Must never retry: whatever fails raises `OSError`, and the caller ends the process. After a failed
-fdatasync Linux may call the pages clean although they are lost, so a second try would lie.
+This module must never retry: any failure raises `OSError`, and the caller ends the process. After a failed
+fdatasync, Linux may mark lost pages as clean, so a second attempt would falsely succeed.
 """
 
 from __future__ import annotations
@@ -125,7 +125,7 @@ class OSFile:
         """Write all of ``content`` at ``offset``; not durable before `fdatasync`."""
         written = os.pwrite(self._descriptor, content, offset)
         if written != len(content):
-            # Less than asked means that the disk is full or failing; the rest is not tried again.
+            # A short write means that the disk is full or failing. The rest is not retried.
             raise OSError(errno.ENOSPC, f"wrote {written} of {len(content)} bytes")
 
     def pread(self, size: int, offset: int) -> bytes:

@@ -1,4 +1,4 @@
-"""Directories that people name for data: whatever can be used is used.
+"""Checks the data directories that users name, and accepts any that can be used.
 
 A missing directory is made for this user alone. One that is there may be a link, a volume with a group, or
 belong to another user: as long as this user can write to it, the member runs. Others who may enter it lose
@@ -21,7 +21,7 @@ from zetcd.runtime.files.durable import OSFileSystem
 _OTHERS: Final = 0o077
 #: What a member makes in its directories; the rest is not its own.
 _OWN_NAMES: Final = ("incarnation", "lock", "wal", "db", "member")
-#: What may lie beside it without a meaning to anybody.
+#: Other names that may appear in a directory that only a member uses.
 _HARMLESS_NAMES: Final = ("history", "run", "fixtures", "authorities.json", "lost+found")
 
 

@@ -1,4 +1,4 @@
-"""Gives the blocks of removed files back a few at a time.
+"""Frees the blocks of removed files a few at a time.
 
 A file system frees all blocks of a file when its last user closes it. The log's fdatasync waits meanwhile: 30 ms for
 64 MiB on ext4 with ``discard``. So the name goes at once, but the file stays open and shrinks in steps.
@@ -31,13 +31,13 @@ class GradualFileSystem(OSFileSystem):
     """The operating system's file system. Its owner calls `advance` once a turn."""
 
     def __init__(self, room_bytes_min: int = _ROOM_BYTES_MIN) -> None:
-        """Begin with nothing to give back."""
+        """Start without files to free."""
         self._room_bytes_min = room_bytes_min
         self._descriptors: deque[int] = deque()
         self._next_step = 0.0
 
     def unlink(self, path: str) -> None:
-        """Remove a file; the blocks of a large one follow."""
+        """Remove a file. The blocks of a large one are freed later."""
         try:
             descriptor = os.open(path, os.O_RDWR | os.O_CLOEXEC | os.O_NOFOLLOW)
         except OSError:

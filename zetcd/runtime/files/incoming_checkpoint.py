@@ -22,12 +22,12 @@ _NAME: Final = re.compile(
     + re.escape(PARTIAL_SUFFIX),
     re.ASCII,
 )
-#: Sent to the disk after this many bytes, so that the disk never owes it all at once to the log beside it.
+#: Flush after this many bytes, so that the log's fdatasync never waits for the whole file.
 _FLUSH_BYTES: Final = 4 * 1024 * 1024
 
 
 class IncomingCheckpoint:
-    """One checkpoint on its way in."""
+    """One checkpoint that is being received."""
 
     def __init__(self, files: CheckpointFiles, name: CheckpointName) -> None:
         """Look for what an earlier try has left of ``name``, and remove what belongs to others."""
@@ -62,11 +62,11 @@ class IncomingCheckpoint:
 
     @property
     def held(self) -> Held:
-        """What is here already."""
+        """The part of the file that has been received."""
         return Held(self._digest, self._length) if self._length else NOTHING
 
     def append(self, received: Received) -> None:
-        """Write a chunk behind what is here.
+        """Append a chunk to the file.
 
         Raises:
             OSError: the disk failed or is full.
@@ -86,7 +86,7 @@ class IncomingCheckpoint:
             self._flushed = self._length
 
     def restart(self) -> None:
-        """Throw away what is here."""
+        """Discard the received data."""
         self.close()
         if self._file_name:
             self._files.filesystem.unlink(self._files.path(self._file_name))

@@ -54,9 +54,9 @@ class SegmentEnd(NamedTuple):
     cursor: Cursor
     #: The segment is full; a next one exists or was about to be made.
     trailer: TrailerRecord | None
-    #: Never corrupt, that is raised.
+    #: The state of the segment's tail. It is never corrupt, because corruption raises an error.
     verdict: TailVerdict
-    #: The next one existed before the trailer did, so it must be there.
+    #: The next segment was prepared before the trailer was written, so it must exist.
     is_next_prepared: bool = False
 
 
@@ -71,7 +71,7 @@ def segment_names(filesystem: FileSystem, directory: str) -> list[str]:
 
 
 def corruption(where: str, reason: str, member_id: NodeID) -> WalCorruption:
-    """Return the error that says where the log is damaged and how the member gets back."""
+    """Return the error that says where the log is damaged and how the member can recover."""
     return WalCorruption(
         f"{where}: {reason}. Member {member_id:x} must not continue with this log. "
         "If other members serve, it re-joins by itself with a new one"

@@ -69,7 +69,7 @@ from zetcd.wal.segment import FORMAT_VERSION, SEGMENT_HEADER_BYTES, SegmentHeade
 SEGMENT_BYTES: Final = 64 * 1024 * 1024
 #: Bytes of the newest entries that recovery hands to raft.
 TAIL_BYTES: Final = 4 * 1024 * 1024
-#: Bytes behind the log's end that are filled with zeros at once; see `LogStorage._zero_ahead`.
+#: Bytes after the log's end that are filled with zeros at once; see `LogStorage._zero_ahead`.
 ZEROED_BYTES: Final = 128 * 1024
 #: Lock of the log's directory.
 LOCK_NAME: Final = "lock"
@@ -106,7 +106,7 @@ class LogStorage:
         self._directory = directory
         self._options = options
         self._index = LogIndex()
-        #: A log keeps that of its first segment, so that version 0.1.0 can continue with what it began.
+        #: A log keeps the format of its first segment, so that version 0.1.0 can still use a log that it created.
         self._format_version = FORMAT_VERSION
         #: What new segments have as `SegmentHeader.is_upgraded`.
         self._is_upgraded = False
@@ -122,7 +122,7 @@ class LogStorage:
         self._has_failed = False
         #: Bytes of batches since the newest checkpoint mark was first written.
         self._bytes_after_mark = 0
-        #: Written since this process began.
+        #: Bytes written since this process started.
         self.written_bytes = 0
         #: Bytes of the torn batch that recovery cut, 0 = the log ended cleanly.
         self.cut_bytes = 0
@@ -192,7 +192,7 @@ class LogStorage:
         return max(self._bytes_after_mark, sum(ends) - first.offset)
 
     def segment_ends(self) -> tuple[tuple[str, int], ...]:
-        """Return the name of each segment, and the offset behind its last batch."""
+        """Return the name of each segment, and the offset after its last batch."""
         return tuple([(each.header.name, each.end.offset) for each in self._segments.values()])
 
     def state(self) -> WalState:
@@ -353,8 +353,8 @@ class LogStorage:
     def _cut(self, segment: Segment, batch_bytes_next: int) -> Segment:
         """End ``segment`` with a trailer and begin the next one, with room for the next batch.
 
-        The next one is durable before the trailer names it. So a named segment that is not there was
-        lost, and is not taken for one that was still to be made.
+        The next segment is durable before the trailer names it. So if a named segment is missing, it was lost, and
+        cannot be mistaken for one that was not created yet.
         """
         number, last_index = segment.header.number + 1, self._index.last_index
         draft, flags = (
@@ -448,8 +448,8 @@ class LogStorage:
     def _dispensable(self, index: Index) -> list[int]:
         """Return the oldest segments that hold nothing above ``index``, but for the one being written.
 
-        What is behind a segment that must stay stays too: overwritten entries may have lower indexes
-        there, but a gap in the log would be corruption.
+        If a segment must stay, all later ones stay too. They may hold lower indexes after an overwrite, but a gap
+        in the log would be corruption.
         """
         segments = self._segments
         pairs = takewhile(
@@ -477,7 +477,7 @@ class LogStorage:
         """Continue in a segment that the previous release reads and that begins above ``index``, which the log has.
 
         Returns:
-            Up to where the log must be released so that only such segments are left; 0 = it is.
+            The index up to which the log must be released to leave only such segments; 0 if that is done.
         """
         self._refuse_after_failure()
         self._is_upgraded = False
@@ -519,7 +519,7 @@ class LogStorage:
         A damaged file of the history is written again.
 
         Raises:
-            WalCorruption: one was.
+            WalCorruption: a segment was removed or truncated.
         """
         if self._synced is None:
             return
@@ -602,13 +602,13 @@ class LogStorage:
             )
 
     def _begin_log(self) -> None:
-        """Begin a log. What an earlier one of this member has promised is not known: it must not count yet."""
+        """Create a recovering log, because the promises of any earlier log of this member are unknown."""
         self._index.life = Life(self._options.salt() or 1, is_mute=True)
         before = HistoryState()
         if self._synced is not None:
             _, before = read_history_file(self._filesystem, self._directory)
         if before.is_outdated:
-            # It takes the place of a damaged one (`set_log_aside`), whose store and checkpoints stay.
+            # This log replaces a damaged one (`set_log_aside`), whose store and checkpoints are kept.
             self._write_history(before)
         elif before != HistoryState():
             raise self._corruption("all segments are missing")

@@ -29,7 +29,7 @@ from zetcd.wal.segment import (
 class LogTail:
     """A log from one of its segments on, as far as it has been read.
 
-    Memory grows as that of the member's own index, but for what `forget` lets go of.
+    Memory grows like the member's own index, less what `forget` drops.
     """
 
     def __init__(self, filesystem: FileSystem, directory: str, low: Index) -> None:
@@ -49,7 +49,7 @@ class LogTail:
         self._file, header = self._first(segment_names(filesystem, directory), low)
         self._segment = self._add(header)
         self.cluster_id = header.cluster_id
-        #: What has been read means this.
+        #: The index of the batches that have been read.
         self.index = LogIndex(first_index=header.first_index, previous_term=header.previous_term)
         #: Name of the segment that follows the one read to its end; empty = that end has not come yet.
         self._next_name = ""
@@ -138,7 +138,7 @@ class LogTail:
         return self._reader.read(self.index, low, high, bytes_max)
 
     def forget(self, index: Index) -> None:
-        """Let go of the segments before the one with the entry behind ``index``."""
+        """Drop the segments before the one that holds the entry after ``index``."""
         if index >= self.index.last_index:
             return
         needed = self.index.locate(max(index + 1, self.index.first_index)).segment

@@ -60,7 +60,7 @@ class RotatingFile:
         self.close()
 
     def follow(self) -> None:
-        """Let go of a file that is not at its path any more."""
+        """Close the file if it is no longer at its path."""
         if self._file >= 0 and not self._is_in_place():
             self.close()
 

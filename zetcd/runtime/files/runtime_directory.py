@@ -47,7 +47,7 @@ _INCARNATION_NAME: Final = "incarnation"
 _INCARNATION_DIGITS: Final = 10
 #: Incarnations are 32 bits in the mailbox's envelope.
 INCARNATION_MAX: Final = (1 << 32) - 1
-#: Numbers that one sync of the counter pays for: an actor's restart must not wait for a slow disk.
+#: Incarnation numbers that one sync reserves, so that an actor's restart does not wait for a slow disk.
 INCARNATIONS_RESERVED: Final = 256
 #: The kernel needs a moment to end the actors of a supervisor that was killed.
 LOCK_PATIENCE_SECONDS: Final = 3.0
@@ -245,7 +245,7 @@ class DataDirectory:
         return last
 
     def _parse(self, content: bytes) -> int:
-        """Return the number in the counter's file; if it is of no use, that from which to continue."""
+        """Return the number in the counter's file, or a safe number to continue from if the file is unusable."""
         is_number = len(content) == _INCARNATION_DIGITS and content.isdigit()
         if is_number and int(content) <= INCARNATION_MAX - INCARNATIONS_RESERVED:
             return int(content)
@@ -256,7 +256,7 @@ class DataDirectory:
             mend="nothing to do; if the file was damaged, check the disk",
         )
         os.ftruncate(self._counter, _INCARNATION_DIGITS)
-        # Above what the processes of this node have already.
+        # Continue above the numbers that this node's processes already have.
         return self._reserved
 
     def close(self) -> None:

@@ -42,7 +42,7 @@ class Stamp(msgspec.Struct, frozen=True):
     checksum: int = 0
 
     def summed(self) -> Stamp:
-        """Return it with its checksum."""
+        """Return the stamp with its checksum filled in."""
         text = f"{self.id} {self.number} {self.origin}"
         return msgspec.structs.replace(self, checksum=zlib.crc32(text.encode()))
 
@@ -67,27 +67,27 @@ class Parts(NamedTuple):
 
     @property
     def member_dir(self) -> Path:
-        """Has the checkpoints."""
+        """The directory that holds the checkpoints."""
         return self.data_dir / "member"
 
     @property
     def store_dir(self) -> Path:
-        """Has LMDB's file."""
+        """The directory that holds LMDB's file."""
         return self.data_dir / "db"
 
     @property
     def log_stamp(self) -> Path:
-        """Its name differs from the others, because the log's directory may be any."""
+        """The path of the log's stamp. It has a distinct name, because the log may share any directory."""
         return self.wal_dir / "log-stamp"
 
     @property
     def member_stamp(self) -> Path:
-        """That of the checkpoints."""
+        """The path of the checkpoints' stamp."""
         return self.member_dir / "stamp"
 
     @property
     def store_stamp(self) -> Path:
-        """That of the store."""
+        """The path of the store's stamp."""
         return self.store_dir / "stamp"
 
 
@@ -98,7 +98,7 @@ def refuse_mixed_parts(parts: Parts) -> None:
     """Check that log, store and ``member/`` belong together; changes nothing.
 
     Raises:
-        DataDirMismatch: they do not; the text names both sides and the ways on.
+        DataDirMismatch: they do not; the text names both sides and how to proceed.
     """
     log, member = _read(parts.log_stamp), _read(parts.member_stamp)
     if _DAMAGED in (log, member) or _has_lost_a_stamp(parts, log, member):

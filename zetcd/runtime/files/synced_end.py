@@ -24,7 +24,7 @@ class SyncedEnd:
     """The note of one log. A note that is missing or damaged says nothing."""
 
     def __init__(self, filesystem: FileSystem, directory: str, place: int) -> None:
-        """Touch nothing yet; ``place`` is a number that no copy of the directory has."""
+        """Locate the file without accessing it. ``place`` is a number that no copy of the directory has."""
         self.path = f"{directory}/{SYNCED_NAME}"
         self._filesystem = filesystem
         self._place = place

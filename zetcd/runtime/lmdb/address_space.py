@@ -1,8 +1,8 @@
 """The address space that an LMDB file is mapped into: always far more than the file needs.
 
-The map is a wall: LMDB cannot write behind it. The quota counts pages in use, and the file outgrows them, because a
-large value needs neighbouring pages. Address space costs neither memory nor disk, so the wall is far away.
-Where the operating system grants less (``ulimit -v``, ``LimitAS=``, processors with few address bits), the map is as
+LMDB cannot write past the end of its map. The quota counts pages in use, but the file grows beyond them, because a
+large value needs adjacent pages. Address space costs neither memory nor disk, so the map is made very large. Where
+the operating system grants less (``ulimit -v``, ``LimitAS=``, processors with few address bits), the map is as
 large as it can be, and `BackendSize.room_bytes` makes the member refuse writes before the map is full.
 """
 
@@ -17,13 +17,13 @@ from typing import Final, TypedDict, Unpack
 import lmdb
 
 _MIB: Final = 1024 * 1024
-#: What is kept free for changes that an alarm does not forbid, and for those on their way: a share, and at most.
+#: Space reserved for writes in flight, and for those that an alarm allows: a share of the map, up to a maximum.
 _RESERVE_SHARE: Final = 8
 _RESERVE_BYTES_MAX: Final = 256 * _MIB
 
 
 class EnvironmentOptions(TypedDict):
-    """What `lmdb.open` is told beside path and size of the map."""
+    """The arguments of `lmdb.open` other than the path and the map size."""
 
     readonly: bool
     create: bool
@@ -66,9 +66,10 @@ def open_mapped(
 
 
 def room_bytes(environment: lmdb.Environment, page_bytes: int, *, is_for_copy: bool = False) -> int:
-    """Return by how much the file may grow until writes are refused; negative = they are.
+    """Return how much the file may grow before writes are refused; negative if they already are.
 
-    With ``is_for_copy``, until a copy must be given up, which makes the file grow: before it costs anybody a write.
+    With ``is_for_copy``, return how much it may grow before a copy must be abandoned. An open copy makes the file
+    grow, and is abandoned before any write is refused.
     """
     info = environment.info()
     map_bytes = info["map_size"]

@@ -135,7 +135,7 @@ class LmdbBackend:
             raise NotCapable("the store has just been replaced")
 
     def _not_opened(self, error: lmdb.Error, *, has_writer: bool) -> Exception:
-        """Return what an error means that LMDB had when it opened the file."""
+        """Translate an error that LMDB raised while opening the file."""
         # Looking for the file now would say nothing: the writer may just have made it.
         if self._readonly and error.code == errno.ENOENT:
             return NotCapable("the store is not ready yet")
@@ -163,7 +163,7 @@ class LmdbBackend:
         return LmdbReadTransaction(transaction, self._databases, self._read_ahead, self.keys)
 
     def observe_commits(self, observe: Callable[[float], None]) -> None:
-        """Have ``observe`` told how many seconds each commit takes."""
+        """Call ``observe`` with the duration of each commit, in seconds."""
         self._observe_commit = observe
 
     def write(self) -> LmdbWriteTransaction:
@@ -194,7 +194,7 @@ class LmdbBackend:
 
     @property
     def map_bytes(self) -> int:
-        """Most that the file may hold."""
+        """The maximum size of the file."""
         return self._environment.info()["map_size"]
 
     def reader_check(self) -> int:
@@ -251,7 +251,7 @@ class LmdbBackend:
                 raise InvariantViolation("appended pairs do not follow")
 
     def close(self) -> None:
-        """Close the environment, once or again; no transaction may be open."""
+        """Close the environment; calling this again does no harm. No transaction may be open."""
         self._environment.close()
         if self._descriptor >= 0:
             os.close(self._descriptor)
@@ -516,7 +516,7 @@ def _has_checksums(
 
 
 def _is_encoded(table: Table, keys: EncryptionKeys | None, has_checksums: bool) -> bool:
-    """Return whether the file has other values in a table than its readers get."""
+    """Return whether a table's values are encoded in the file, and must be decoded for readers."""
     if has_checksums:
         return table not in MULTI_VALUE_TABLES
     return keys is not None and table in ENCRYPTED_TABLES

@@ -174,7 +174,7 @@ class Defragmentation:
             self.is_complete = True
 
     def fail(self, error: Exception) -> None:
-        """Give the copy up; the store stays in use."""
+        """Abandon the copy; the store stays in use."""
         self.failure = self.failure or str(error)
 
     def covers(self, table: Table) -> bool:
@@ -214,7 +214,7 @@ class _MirroredTable(LmdbWriteTable):
 
     def put(self, key: bytes, value: bytes) -> None:
         super().put(key, value)
-        # Of a plain table the key alone decides, whatever value was copied.
+        # In a plain table only the key matters, whichever value was copied.
         if self._defragmentation.is_copied(self._table, (key, b"")):
             self._try(lambda: self._mirror.put(key, value))
 
@@ -339,7 +339,7 @@ class DefragmentableStore:
         self.placement.remove_leftovers()
 
     def observe_commits(self, observe: Callable[[float], None]) -> None:
-        """Have ``observe`` told how many seconds each commit takes."""
+        """Call ``observe`` with the duration of each commit, in seconds."""
         self._observe_commit = observe
         self._backend.observe_commits(observe)
 

@@ -36,9 +36,9 @@ from zetcd.runtime.lmdb.value_format import (
     with_checksum,
 )
 
-#: What clients have written, and what belongs to their passwords.
+#: The tables that hold clients' data and password hashes.
 ENCRYPTED_TABLES: Final = (Table.REV, Table.AUTH)
-#: Keys of META that begin with this byte are the layer's own. Scans begin behind them.
+#: Keys of META that begin with this byte are the layer's own. Scans begin after them.
 _OWN: Final = b"\0"
 _OWN_STOP: Final = b"\1"
 #: Key of META with the number of rows in REV that are further parts of a record.
@@ -100,7 +100,7 @@ class EncodedTable:
         self._has_checksums = has_checksums
         #: The store is known to allow unencrypted values.
         self._is_mixed = False
-        #: Is told of each change: the key, and its value or None.
+        #: Called for each change with the key and its value, or None for a deletion.
         self.mirror: Callable[[bytes, bytes | None], None] | None = None
 
     def get(self, key: bytes) -> bytes | None:

@@ -1,4 +1,4 @@
-"""Tells what an error of LMDB means for the member, and calls a full disk by its name.
+"""Classifies LMDB's errors, and reports a full disk as such.
 
     the disk refused a write    the member stops, and says which file and why
     the file is damaged         nobody may believe it any more; it is rebuilt from checkpoint and log
@@ -19,8 +19,8 @@ import lmdb
 from zetcd.errors import DiskFailed
 from zetcd.runtime.files.disk_errors import described
 
-#: LMDB's own errors that say nothing against the file. MDB_BAD_TXN does: it follows a damaged page that LMDB has met
-#: while it opened a cursor.
+#: LMDB errors that do not indicate a damaged file. MDB_BAD_TXN is not one of them: it follows when LMDB meets a
+#: damaged page while opening a cursor.
 _HARMLESS: Final = (
     lmdb.MapFullError,
     lmdb.MapResizedError,

@@ -48,7 +48,7 @@ _META_TRIES_MAX: Final = 1_000
 def find_meta(descriptor: int, transaction_id: int, page_bytes: int) -> bytes | None:
     """Return the meta page of the state that a read transaction sees, None if it is overwritten.
 
-    Two commits later it is; a caller that has just begun the transaction begins another one.
+    The page is overwritten two commits later. A caller that has just begun its transaction then begins another.
     """
     for page_number in (0, 1):
         meta = _read(descriptor, page_bytes, page_number * page_bytes)
@@ -75,8 +75,8 @@ def free_pages(descriptor: int, transaction_id: int, page_bytes: int) -> int:
     """Return how many pages of the file are free in the state that a read transaction sees.
 
     Args:
-        descriptor: Of the file.
-        transaction_id: Of a read transaction that is open; its id says which meta page counts.
+        descriptor: The file's descriptor.
+        transaction_id: The id of an open read transaction, which selects the meta page.
         page_bytes: Size of a page.
 
     Raises:
@@ -185,6 +185,6 @@ class LmdbCopy:
         return content
 
     def close(self) -> None:
-        """Let go of the state."""
+        """End the read transaction and close the file."""
         self._transaction.abort()
         os.close(self._descriptor)

@@ -39,18 +39,18 @@ class ReadAhead:
                     self._maps.append((start, end - start))
 
     def reset(self) -> None:
-        """Turn it off: another transaction begins."""
+        """Turn read-ahead off, because another transaction begins."""
         self._rows_count = self._bytes = 0
         if self.is_on:
             self._turn(is_on=False)
 
     def begin_scan(self) -> None:
-        """Turn it on."""
+        """Turn read-ahead on."""
         if not self.is_on:
             self._turn(is_on=True)
 
     def note(self, rows_count: int, size: int = 0) -> None:
-        """Note that rows of ``size`` bytes are read; many turn it on."""
+        """Count rows of ``size`` bytes that are read, and turn read-ahead on once there are many."""
         self._rows_count += rows_count
         self._bytes += size
         if self._rows_count >= _SCAN_ROWS_MIN or self._bytes >= _SCAN_BYTES_MIN:

@@ -129,7 +129,7 @@ class LmdbReadTable:
         if not cursor.set_range(start):
             return [], None
         values = list(islice(cursor.iternext_nodup(False, True), keys_max))
-        # The cursor stands on the last one, or on nothing behind the end of the table.
+        # The cursor is on the last row that was read, or is unpositioned past the end of the table.
         has_next = len(values) == keys_max and cursor.next_nodup()
         if stop is None:
             return values, cursor.key() if has_next else None

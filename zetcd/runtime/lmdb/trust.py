@@ -1,4 +1,4 @@
-"""Decides whether the LMDB file on disk may be believed after a restart.
+"""Decides whether the LMDB file on disk may be trusted after a restart.
 
 LMDB runs without sync: the log is the truth and LMDB its cache. The file is whole after a clean stop
 and after the death of a process (the kernel still has every page). It is not after the death of the operating system,
@@ -58,10 +58,10 @@ _TMPFS_MAGIC: Final = 0x01021994
 
 
 def witness(directory: Path) -> str:
-    """Return what only processes find that see every page written to ``directory`` since it was opened.
+    """Return a token shared only by processes that see every page written to ``directory`` since it was opened.
 
-    Another boot, another disk, another directory or another mount has another text; where there is no directory it
-    is empty, as no marker is.
+    The token differs for another boot, disk, directory or mount. If the directory is missing, the token is empty,
+    and so matches no marker.
     """
     boot = Path(_BOOT_ID_FILE).read_text(encoding="ascii").strip()
     try:
@@ -124,7 +124,7 @@ def open_directory(
 
     Args:
         directory: Where the file is.
-        here: The `witness` of today.
+        here: The current `witness`.
         restore: Puts a checkpoint into the emptied directory, if there is one; is given the least
             index that it must have, 0 = any will do, and so does none.
         files: Where the directory is.
@@ -136,7 +136,7 @@ def open_directory(
     trusted = is_usable(directory, here, files)
     if not trusted:
         index = required_index(directory, files)
-        # Everything but the marker: what it demands must outlive a crash before it is met.
+        # Keep the marker, because its demand for a checkpoint must survive a crash.
         _clear(directory, files)
         if restore is not None:
             restore(directory, index)
@@ -152,13 +152,13 @@ def demand_checkpoint(directory: Path, index: Index, files: FileSystem = _OS_FIL
 
 
 def distrust(directory: Path, files: FileSystem = _OS_FILES) -> None:
-    """Let the next start discard the file, which is damaged or may be; what was demanded before still is."""
+    """Make the next start discard the file, which may be damaged. An earlier demand for a checkpoint is kept."""
     text = f"{_RESTORE} {required_index(directory, files)}"
     _write(directory, text, files, _DISTRUST_DRAFT)
 
 
 def is_distrusted(directory: Path, files: FileSystem = _OS_FILES) -> bool:
-    """Return whether nobody will believe the file after this process: it is damaged, or has been removed."""
+    """Return whether the next process will distrust the file, because it is damaged or was removed."""
     marker = _read(directory, files)
     return marker is None or marker.startswith(_RESTORE)
 
@@ -170,7 +170,7 @@ def required_index(directory: Path, files: FileSystem = _OS_FILES) -> Index:
 
 
 def is_trusted(directory: Path, here: str, files: FileSystem = _OS_FILES) -> bool:
-    """Return whether what is in ``directory`` may be believed by who finds ``here``; changes nothing."""
+    """Return whether a process with the witness ``here`` may trust the store in ``directory``; changes nothing."""
     return _read(directory, files) in (_CLEAN, here)
 
 
@@ -186,9 +186,9 @@ def mark_clean(directory: Path, files: FileSystem = _OS_FILES) -> None:
 
 
 def mark_open(directory: Path) -> None:
-    """Vouch for a file that holds what the believed one beside it holds, as for that one.
+    """Mark a copy of a trusted store as open and trusted, like the original.
 
-    Not synced: after the death of the operating system nobody believes it anyway, marker or not.
+    The marker is not synced, because the file is not trusted after an operating system crash anyway.
     """
     (directory / _SENTINEL).touch(0o600)
     (directory / _MARKER).write_text(witness(directory), encoding="ascii")

@@ -16,9 +16,9 @@ from typing import Final
 
 from google_crc32c import extend
 
-#: Bytes of the checksum behind a value.
+#: Bytes of the checksum after a value.
 CHECKSUM_BYTES: Final = 4
-#: Parts behind the first one, at most.
+#: Maximum number of parts after the first.
 PARTS_MAX: Final = 3
 
 _pack_checksum: Final = struct.Struct("<I").pack
@@ -28,7 +28,7 @@ _PAGE_BYTES: Final = mmap.PAGESIZE
 _PAGE_HEADER_BYTES: Final = 16
 #: LMDB gives a value pages of its own unless two fit into a page, with their keys.
 SHARED_BYTES_MAX: Final = (_PAGE_BYTES - _PAGE_HEADER_BYTES) // 2 - 28
-#: Four of them fill a page.
+#: Size of a part. Four parts fill a page.
 _PART_BYTES: Final = (_PAGE_BYTES - _PAGE_HEADER_BYTES) // 4 - 28
 #: A last page that is fuller than this is not worth replacing by parts.
 _REST_BYTES_MAX: Final = 3 * _PART_BYTES

@@ -30,7 +30,7 @@ from zetcd.version import LOG_VERSION
 _HEADER: Final = struct.Struct(">BBBBQQQ")
 _HEADER_BYTES: Final[int] = _HEADER.size
 _MAGIC: Final = 0x70
-#: Changes only when old and new cannot talk to each other.
+#: The major version of the peer protocol. It changes only when old and new versions cannot talk to each other.
 PEER_MAJOR: Final = 1
 
 #: Body is a `PeerMessage` of raft.
@@ -89,12 +89,12 @@ def unpack_frame(parts: list[bytes]) -> PeerFrame | None:
 
 
 class PeerSender(Protocol):
-    """What it takes to send to other nodes."""
+    """The interface for sending to other nodes."""
 
     def set_peers(self, peers: dict[NodeID, tuple[str, ...]]) -> None:
         """Connect to exactly these peers at their URLs, which have addresses instead of names.
 
-        A peer that moves is sent to at its old URL until it can be at the new one.
+        If a peer moves, frames go to its old URL until the new one is connected.
         """
         ...
 
@@ -190,7 +190,7 @@ def peer_lane(
     socket.setsockopt(zmq.RECONNECT_IVL, 50)
     # Short: a member that comes back empty must be reached within `RaftConfig.founding_wait`.
     socket.setsockopt(zmq.RECONNECT_IVL_MAX, 150)
-    # A link that went dead without a word (pulled cable) is torn down and made again.
+    # ZMTP heartbeats detect a link that died silently (a pulled cable), so that it is reconnected.
     socket.setsockopt(zmq.HEARTBEAT_IVL, 1_000)
     socket.setsockopt(zmq.HEARTBEAT_TIMEOUT, 3_000)
     socket.setsockopt(zmq.CONNECT_TIMEOUT, 3_000)
@@ -285,7 +285,7 @@ class ZmqPeerSender:
             return
         with contextlib.suppress(zmq.Again):
             socket.send(pack_frame(kind, self._cluster_id, self._node_id, to, body), zmq.NOBLOCK)
-        # It is connected and sent after the socket was closed, or given up.
+        # The socket keeps trying to connect and send after it is closed, until the linger time ends.
         socket.close(_ONCE_LINGER_MS)
 
     def close(self) -> None:

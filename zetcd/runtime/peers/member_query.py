@@ -45,7 +45,7 @@ _CONNECTED_FACTOR: Final = 9
 _DISAGREEMENT_SECONDS: Final = 3.0
 #: The time limit for looking up names that are compared with addresses, as in etcd.
 _LOOKUP_SECONDS: Final = 30.0
-#: The others have so long to answer, too: one of them may know better.
+#: How long to wait for further answers, because another member may be more up to date.
 _MORE_ANSWERS_SECONDS: Final = 1.0
 _ASK_INTERVAL_SECONDS: Final = 0.3
 _FRAME_BYTES_MAX: Final = 1 << 20

@@ -1,7 +1,7 @@
 """Whether a member's certificate is for the address that it connects from, as etcd asks.
 
-One without alternative names is for any. Host names are looked up. While no name server answers, the last
-answer counts: members that were welcome before it fell silent stay so.
+A certificate without alternative names is accepted from any address. Host names are resolved. While no name server
+answers, the last answer is used, so that members that were accepted before still are.
 """
 
 from __future__ import annotations
@@ -20,7 +20,7 @@ _PATIENCE_SECONDS: Final = 0.5
 
 
 class NameCache:
-    """Asks again each time, and falls back on what it knows; for one event loop.
+    """Resolves a name on every request, and falls back on its last answer; for one event loop.
 
     Lookups of names on an event loop: nobody waits long for a name server that was quick before.
 
@@ -28,16 +28,16 @@ class NameCache:
     """
 
     def __init__(self, resolve: Resolve = look_up) -> None:
-        """Know no name; begin to listen for answers with the first question."""
+        """Start with an empty cache. Listening for answers begins with the first lookup."""
         self._lookups = NameLookups(resolve)
         self._waiting: dict[str, list[asyncio.Future[NameAnswer]]] = {}
         self._is_listening = False
 
     async def find(self, name: str) -> tuple[str, ...]:
-        """Return where a name leads; this may take as long as name servers take.
+        """Return the addresses of a name. This may take as long as the name servers do.
 
         Raises:
-            OSError: nowhere, as far as anybody knows.
+            OSError: the name has no known address.
         """
         if is_address(name):
             return (name,)
@@ -82,7 +82,7 @@ class NameCache:
                     future.set_result(answer)
 
     def close(self) -> None:
-        """Stop to listen for answers."""
+        """Stop listening for answers."""
         if self._is_listening:
             asyncio.get_running_loop().remove_reader(self._lookups.fileno())
         self._lookups.close()
@@ -154,5 +154,5 @@ class PeerNames:
             return False
 
     def close(self) -> None:
-        """Stop to listen for answers."""
+        """Stop listening for answers."""
         self._addresses.close()

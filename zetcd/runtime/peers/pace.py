@@ -1,4 +1,4 @@
-"""Not storming a member that is down, or refuses this one: ZeroMQ connects again at once.
+"""Backs off from a member that is down or refuses this one, because ZeroMQ would reconnect at once.
 
 For ZeroMQ a connection to the tunnel is a success, so it begins with its shortest pause each time.
 """
@@ -20,12 +20,12 @@ class PeerPace:
     """When each destination may be connected to again."""
 
     def __init__(self) -> None:
-        """Hold nobody up."""
-        #: Seconds of the event loop, and the pause that led there.
+        """Start without any back-off."""
+        #: The event loop time of each destination's next attempt, and its current back-off.
         self._pauses: dict[Destination, tuple[float, float]] = {}
 
     async def wait(self, destination: Destination) -> None:
-        """Return when it may be tried."""
+        """Wait until the destination may be tried again."""
         not_before, _ = self._pauses.get(destination, (0.0, 0.0))
         loop = asyncio.get_running_loop()
         # Event loops wake up a little early; `lost` would take that for another connection's time.
@@ -33,7 +33,7 @@ class PeerPace:
             await asyncio.sleep(min(seconds, _PAUSE_SECONDS_MAX))
 
     def lost(self, destination: Destination, *, is_refusal: bool) -> None:
-        """Note the end of a connection, and whether there was none, or the other side refused it."""
+        """Record the end of a connection. ``is_refusal`` means that it failed to open, or was refused."""
         if not is_refusal:
             self._pauses.pop(destination, None)
             return

@@ -12,15 +12,15 @@ from typing import Final, cast
 
 #: Bytes that wait at an end before the other one is not read any more.
 _WRITE_BUFFER_BYTES: Final = 256 * 1024
-#: What is written is given so long to leave, once the other end is gone.
+#: How long buffered data may take to be sent once the other end is gone.
 _FAREWELL_SECONDS: Final = 5.0
 
 
 class PipedEnd(asyncio.Protocol):
-    """One of the two; it reads nothing until it is asked to, or joined."""
+    """One end of a joined pair. It reads nothing until it is asked to, or is joined."""
 
     def __init__(self) -> None:
-        """Have no connection yet."""
+        """Start without a connection."""
         self.transport: asyncio.Transport
         self.other: PipedEnd | None = None
         self.bytes_in = 0
@@ -29,7 +29,7 @@ class PipedEnd(asyncio.Protocol):
         #: Called with the reason (None = it ended well) when a joined end is lost.
         self.on_lost: Callable[[PipedEnd, Exception | None], None] | None = None
         self._is_lost = False
-        #: What came before it was joined.
+        #: Data that arrived before the ends were joined.
         self._early: list[bytes] = []
         self._arrival: asyncio.Future[None] | None = None
 
@@ -77,7 +77,7 @@ class PipedEnd(asyncio.Protocol):
             end._begin()
         for end in (self, other):
             if end._is_lost:
-                # It could not tell before.
+                # The end was lost before it was joined, and could not report that then.
                 end.connection_lost(None)
 
     def _begin(self) -> None:
@@ -112,7 +112,7 @@ class PipedEnd(asyncio.Protocol):
             self.transport.write(data)
 
     def eof_received(self) -> bool:
-        """End: neither TLS nor ZeroMQ continues in one direction alone."""
+        """Close the connection, because neither TLS nor ZeroMQ supports a half-closed one."""
         return False
 
     def pause_writing(self) -> None:

@@ -37,7 +37,7 @@ _NAME_BYTES_MAX: Final = 255
 
 
 class Channel(Enum):
-    """What a connection between members is for; its ALPN protocol is made of it."""
+    """The purpose of a connection between members, from which its ALPN protocol name is derived."""
 
     RAFT = "raft"
     SNAPSHOT = "snapshot"
@@ -46,7 +46,7 @@ class Channel(Enum):
 
     @property
     def protocol(self) -> str:
-        """Its name within TLS."""
+        """The channel's ALPN protocol name."""
         return f"zetcd-{self.value}"
 
 
@@ -148,7 +148,7 @@ def connect_endpoint(socket: zmq.Socket[bytes], endpoint: str) -> str:
 
 
 def _set_family(socket: zmq.Socket[bytes], endpoint: str) -> None:
-    """Let the next endpoint be of IPv6 if it is: ZeroMQ takes one kind at a time."""
+    """Set the socket's address family for the next endpoint, because ZeroMQ uses one family at a time."""
     socket.setsockopt(zmq.IPV6, int("[" in endpoint))
 
 

@@ -63,7 +63,7 @@ class SnapshotLanes:
         node_id: NodeID,
         routes: PeerRoutes = DIRECT,
     ) -> None:
-        """Know nobody; raft says where the others are."""
+        """Start without peers. Raft reports their addresses later."""
         self._context = context
         self._cluster_id = cluster_id
         self.node_id = node_id
@@ -75,7 +75,7 @@ class SnapshotLanes:
         self.answers: deque[tuple[int, SnapshotAnswer]] = deque(maxlen=_ARRIVED_MAX)
 
     def set_members(self, table: MemberTable) -> None:
-        """Take where the members are; a connection to elsewhere ends."""
+        """Update the members' addresses, and close connections to outdated ones."""
         urls = {each.id: each.peer_urls for each in table.members if each.peer_urls}
         for member in [each for each in self._lanes if urls.get(each) != self._urls.get(each)]:
             self.disconnect(member)
@@ -129,14 +129,14 @@ class SnapshotLanes:
 class LaneListener:
     """The sender's end: takes requests at the peer port, and at a port of its own.
 
-    That one is for members of earlier versions, which look at the first URL only; and it is used by all if a user has
-    chosen it.
+    The separate port serves members of earlier versions, which use only the first URL. If the user has configured
+    that port, all members use it.
     """
 
     def __init__(
         self, lanes: SnapshotLanes, others: SnapshotListener, *, has_chosen_port: bool = False
     ) -> None:
-        """Serve both."""
+        """Serve requests from both ``lanes`` and ``others``."""
         self._lanes = lanes
         self._others = others
         self._has_chosen_port = has_chosen_port
@@ -175,11 +175,11 @@ class LaneFetcher:
         self._others = others
         #: The member that is asked; 0 = a URL.
         self._member: NodeID = 0
-        # Those of an earlier process are not ours.
+        # Start at a random number, so that answers to an earlier process are ignored.
         self._number = secrets.randbits(31)
 
     def connect(self, url: str) -> None:
-        """Drop the connection there was, and what was on its way on it, and make a new one."""
+        """Drop the current connection and the frames in flight on it, and open a new one."""
         self.close()
         if names_member(url):
             self._member = int(url.removeprefix(_MEMBER_SCHEME), 16)

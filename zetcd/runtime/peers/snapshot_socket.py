@@ -19,7 +19,7 @@ from zetcd.runtime.sockets.pyzmq_calls import has_input
 
 #: A request is a few numbers.
 _REQUEST_BYTES_MAX: Final = 1024
-#: What a chunk has beside its bytes.
+#: Overhead of a chunk message, in addition to its data.
 _CHUNK_OVERHEAD_BYTES: Final = 1024
 #: Frames that may wait in each direction; the receivers' windows are smaller.
 _FRAMES_MAX: Final = 256
@@ -64,7 +64,7 @@ class SnapshotFetcher(Protocol):
     """The receiver's end: one connection at a time."""
 
     def connect(self, url: str) -> None:
-        """Drop the connection there was, and what was on its way on it, and make a new one."""
+        """Drop the current connection and the frames in flight on it, and open a new one."""
         ...
 
     def send(self, request: SnapshotRequest) -> bool:
@@ -172,12 +172,12 @@ class ZmqSnapshotFetcher:
         return self._socket
 
     def connect(self, url: str) -> None:
-        """Drop the connection there was, and what was on its way on it, and make a new one."""
+        """Drop the current connection and the frames in flight on it, and open a new one."""
         self._disconnect()
         try:
             self._endpoint = self._routes.connect_anywhere(self._socket, url, Channel.SNAPSHOT)
         except ValueError as error:
-            # It gets nothing, and says so itself after some tries.
+            # The receiver gets no data, and reports the failure itself after some retries.
             structlog.get_logger().warning("cannot fetch a snapshot", url=url, error=str(error))
 
     def _disconnect(self) -> None:

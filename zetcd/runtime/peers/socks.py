@@ -1,4 +1,4 @@
-"""The server's half of SOCKS5's beginning (RFC 1928), as far as ZeroMQ speaks it; pure.
+"""The server side of the SOCKS5 handshake (RFC 1928), as far as ZeroMQ uses it; pure.
 
 No authentication, CONNECT only. Bytes go in, bytes to send come out.
 """
@@ -20,7 +20,7 @@ NOT_ALLOWED: Final = 2
 
 
 class SocksTarget(NamedTuple):
-    """What is asked for."""
+    """The destination of a CONNECT request."""
 
     host: str
     port: int
@@ -35,7 +35,7 @@ class SocksRequest:
     """One connection until its target is known."""
 
     def __init__(self) -> None:
-        """Know nothing yet."""
+        """Start before the client's greeting."""
         self._buffer = b""
         self._is_greeted = False
         self.target: SocksTarget | None = None

@@ -28,17 +28,17 @@ class Activity(NamedTuple):
 
     @property
     def is_runnable(self) -> bool:
-        """It computes, or waits for a core."""
+        """Whether the thread is running, or waiting for a core."""
         return self.state == b"R"
 
     @property
     def waits_for_disk(self) -> bool:
-        """It is in a wait that no signal interrupts."""
+        """Whether the thread is in an uninterruptible wait."""
         return self.state == b"D"
 
     @property
     def is_stopped(self) -> bool:
-        """A signal has stopped it, or it has ended."""
+        """Whether the thread was stopped by a signal, or has exited."""
         return self.state in (b"T", b"Z", b"X")
 
     def has_worked_since(self, before: Activity) -> bool:

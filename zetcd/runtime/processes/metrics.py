@@ -50,7 +50,7 @@ class ProcessSampler:
             self._cpu_at = now
 
     def sample(self, now: float) -> ProcessMetrics:
-        """Return the metrics of now; the last ones if the process is gone or it is too early."""
+        """Return the current metrics, or the previous ones if the process is gone or was sampled too recently."""
         if now - self._sampled_at < _PERCENT_SECONDS_MIN:
             return self._metrics
         self.sample_cpu(now)

@@ -75,7 +75,7 @@ class SpawnerGone(Exception):
 
 
 class Spawner:
-    """The supervisor's end: asks, and learns what became of it. Never waits."""
+    """The supervisor's connection to the spawner, which sends requests and reads events. It never waits."""
 
     def __init__(self, pid: int, link: socket.socket) -> None:
         """Talk to the spawner process ``pid`` over ``link``."""
@@ -130,7 +130,7 @@ class Spawner:
             except OSError as error:
                 raise SpawnerGone(str(error)) from error
             if not packet:
-                # What came before the end is worth more than the end; the next call finds it again.
+                # Return the pending events first. The next call detects the spawner's death again.
                 if events:
                     return events
                 raise SpawnerGone("its socket is closed")
@@ -185,7 +185,7 @@ class _Server:
     def serve(self, parent: int) -> int:
         die_with_parent(parent)
         self._set_name("spawner")
-        # Ctrl-C reaches the whole process group; who stops when is the supervisor's matter.
+        # Ctrl-C reaches the whole process group, but the supervisor must control the order of the shutdown.
         signal.signal(signal.SIGINT, signal.SIG_IGN)
         signal.signal(signal.SIGTERM, signal.SIG_IGN)
         signal.set_wakeup_fd(self._wake_writer, warn_on_full_buffer=False)

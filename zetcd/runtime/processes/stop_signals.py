@@ -16,7 +16,7 @@ _SIGNALS_MAX: Final = 64
 def stop_signals(*, ignores_interrupt: bool = False) -> Iterator[int]:
     """Yield a descriptor that becomes readable when SIGTERM or SIGINT has arrived, or the terminal is gone.
 
-    SIGHUP means the terminal only if there is one. Sent by a person or by logrotate it stops nothing.
+    SIGHUP stops the process only if it has a terminal. Otherwise, such as from logrotate, it has no effect.
 
     Afterwards these signals are ignored: the process is about to end, and one that comes
     late must not change its exit code.
@@ -39,7 +39,7 @@ def stop_signals(*, ignores_interrupt: bool = False) -> Iterator[int]:
     try:
         yield reader
     finally:
-        # Not our handler: the interpreter takes that away before the process has ended.
+        # Use SIG_IGN, because the interpreter removes Python handlers before the process has ended.
         for number in stopping:
             signal.signal(number, signal.SIG_IGN)
         signal.set_wakeup_fd(previous_writer)

@@ -15,7 +15,7 @@ from zetcd.config.urls import is_secure, names_file
 from zetcd.runtime.tls.certificate_files import warn_of_weak_keys
 from zetcd.runtime.tls.contexts import check_files, files_of
 
-#: What is said, as far as etcd says it, when certificates are given and not to be made.
+#: etcd's log message for when auto-TLS is ignored because certificates are configured.
 _IGNORED: Final = "ignoring {} auto TLS since certs given"
 
 
@@ -70,7 +70,7 @@ def _with_peer_certificates(config: Config) -> Config:
     secure = list(filter(is_secure, config.listen_peer_urls))
     if security.auto_tls and security.cert_file:
         log.warning(_IGNORED.format("peer"))
-        # What was given can be verified, so it is.
+        # Configured certificates can be verified, so turn auto-TLS off.
         security = replace(security, auto_tls=False)
     elif security.auto_tls and secure:
         security = _self_signed(config, security, "peer", secure)

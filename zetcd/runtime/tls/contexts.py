@@ -34,7 +34,7 @@ from zetcd.runtime.tls.openssl import (
 from zetcd.runtime.tls.unusable_files import UnusableFile, naming, revoked_serials
 
 _VERSIONS: Final = {"TLS1.2": ssl.TLSVersion.TLSv1_2, "TLS1.3": ssl.TLSVersion.TLSv1_3}
-#: The first that the client knows too is taken: some clients of gRPC offer both. HTTP/2 serves plain requests as well.
+#: ALPN protocols in order of preference, since some gRPC clients offer both. HTTP/2 serves plain requests too.
 CLIENT_PROTOCOLS: Final = ("h2", "http/1.1")
 #: ALPN protocols of listeners that speak no gRPC.
 HTTP_PROTOCOLS: Final = ("http/1.1",)
@@ -56,7 +56,7 @@ class Admission:
     revoked: frozenset[int]
 
     def refusal_of(self, connection: ssl.SSLObject) -> str:
-        """Return why a connection is refused; empty = it is welcome."""
+        """Return why a connection is refused; empty if it is accepted."""
         failure = failure_of(connection)
         if failure:
             return failure
@@ -83,7 +83,7 @@ class Admission:
         return self.refusal(certificate)
 
     def refusal(self, certificate: PeerCertificate | None) -> str:
-        """Return why a connection with this certificate is refused; empty = it is welcome."""
+        """Return why a connection with this certificate is refused; empty if it is accepted."""
         if not certificate:
             return "no certificate" if self.is_certificate_needed else ""
         if int(str(certificate.get("serialNumber", "0")), 16) in self.revoked:
@@ -261,7 +261,7 @@ class WatchedFiles:
     _versions: tuple[_FileVersion | None, ...] = field(init=False)
 
     def __post_init__(self) -> None:
-        """Note what they are now."""
+        """Record the current state of the files."""
         self._versions = self._stat_files()
 
     def have_changed(self) -> bool:

@@ -56,7 +56,7 @@ class Handshake(ssl.SSLObject):
         return super().read(size, buffer)  # type: ignore[arg-type]
 
     def unwrap(self) -> None:
-        """Say farewell; after a failure the alert has done so."""
+        """Shut TLS down, unless the handshake failed and an alert was already sent."""
         if not self.failure:
             super().unwrap()
 

@@ -27,7 +27,7 @@ STRANGER: Final = "it speaks no protocol of zetcd's members: is it a member of e
 
 
 class Refused(Exception):
-    """A connection that must not be; the text says why."""
+    """A connection is refused; the text says why."""
 
 
 class PeerConnector:
@@ -83,7 +83,7 @@ class PeerConnector:
         addresses = await self._names.find(destination.host)
         for number, address in enumerate(addresses, 1):
             try:
-                # One that says nothing leaves time for the others.
+                # Limit the time for each address, so that an unresponsive one leaves time for the others.
                 async with asyncio.timeout(_CONNECT_SECONDS / (len(addresses) + 1)):
                     return await _connected(address, destination.port)
             except OSError:
@@ -151,7 +151,7 @@ def channel_of(transport: asyncio.BaseTransport) -> Channel | None:
 
 
 def keep_alive(connection: socket.socket) -> None:
-    """Notice a link that went dead without a word."""
+    """Enable TCP keep-alive, to detect a link that died silently."""
     with suppress(OSError):
         connection.setsockopt(socket.SOL_SOCKET, socket.SO_KEEPALIVE, 1)
         connection.setsockopt(socket.IPPROTO_TCP, socket.TCP_KEEPIDLE, _KEEPALIVE_SECONDS)

@@ -35,7 +35,7 @@ class PeerHosts:
     """The lines that this member exchanges with others, and what it has learned from them."""
 
     def __init__(self, config: Config) -> None:
-        """Know no address."""
+        """Start without any addresses."""
         self._line = f"{' '.join(own_hosts(config))}\n".encode()
         self._addresses: dict[str, str] = {}
 
@@ -64,5 +64,5 @@ class PeerHosts:
         return self._addresses.get(host, "")
 
     def forget(self, host: str) -> None:
-        """Leave a host to the name servers."""
+        """Forget a host's address, so that its name is resolved instead."""
         self._addresses.pop(host, None)

@@ -71,12 +71,12 @@ HANDSHAKE_SECONDS: Final = 5.0
 _REQUEST_SECONDS: Final = 30.0
 #: Connections of a listener that are not joined yet: strangers must not use up the process.
 _PENDING_MAX: Final = 256
-#: Connections from other members, twenty for each of fifty.
+#: Limit on connections from other members: about twenty for each of fifty members.
 _INBOUND_MAX: Final = 1024
 #: Pause after an accept that failed, for want of descriptors as a rule.
 _ACCEPT_PAUSE_SECONDS: Final = 0.1
 _BACKLOG: Final = 128
-#: What is open when this ends has so long to say what was written.
+#: How long open connections may take to flush their data when the relay stops.
 _FAREWELL_SECONDS: Final = 0.2
 
 
@@ -156,7 +156,7 @@ class PeerRelay:
         return self._credentials.metrics
 
     async def serve(self) -> None:
-        """Carry until cancelled; a defect outside of a connection is raised."""
+        """Relay traffic until cancelled. A defect outside a connection is raised."""
         for listener in self._listeners:
             listener.socket.listen(_BACKLOG)
         async with asyncio.TaskGroup() as group:
@@ -218,7 +218,7 @@ class PeerRelay:
                 accepted.close()
 
     def _warn(self, event: str, error: BaseException | str, **fields: str) -> None:
-        """Log a trouble, unless the same has been said just now."""
+        """Log a warning, unless the same one was logged recently."""
         now = asyncio.get_running_loop().time()
         self._warnings.warn(event, error, now, fields.get("peer", ""), **fields)
 
@@ -269,7 +269,7 @@ class PeerRelay:
         channel = channel_of(transport)
         reason = await self._refusal(server.admission, transport, address)
         if reason or channel is None:
-            # Not at once: the client is to read its alert.
+            # Delay the close, so that the client can read its alert.
             asyncio.get_running_loop().call_later(FAREWELL_SECONDS, transport.abort)
             raise Refused(reason or STRANGER)
         await self._learn_hosts(end, address)
@@ -287,7 +287,7 @@ class PeerRelay:
     async def _refusal(
         self, admission: Admission, transport: asyncio.BaseTransport, address: str
     ) -> str:
-        """Return why an incoming connection is refused; empty = it is welcome."""
+        """Return why an incoming connection is refused; empty if it is accepted."""
         reason = admission.refusal_of(transport.get_extra_info("ssl_object"))
         certificate = _certificate(transport)
         if not reason and certificate and not self._security.skip_client_san_verification:
@@ -331,8 +331,8 @@ class PeerRelay:
             near.finish()
             self._warn("rejected connection on peer tunnel", "it does not know the key")
             return
-        # At once, before it is true: libzmq 4.3.5 may abort a process whose request was refused. What fails
-        # afterwards is the end of a connection, which it takes well.
+        # Report success before connecting, because libzmq 4.3.5 may abort a process whose request is refused. A
+        # later failure only closes the connection, which libzmq handles well.
         near.write(reply(SUCCEEDED))
         await self._pace.wait(destination)
         await self._reach(near, destination)

@@ -1,4 +1,4 @@
-"""Certificates that a member makes for itself (``auto-tls``): they encrypt and prove nothing."""
+"""Self-signed certificates for ``auto-tls``. They provide encryption, but no authentication."""
 
 from __future__ import annotations
 

@@ -41,7 +41,7 @@ class UnusableFile(OSError):
 
 @contextmanager
 def naming(security: TransportSecurity, *attributes: str) -> Iterator[None]:
-    """Let what fails within name the file that is to blame.
+    """Turn an error within the block into one that names the file at fault.
 
     Args:
         security: the section that names the files.
