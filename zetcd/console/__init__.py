@@ -20,6 +20,6 @@ Files
     merges lines, ``editor.js`` edits a value, ``change.js`` writes and undoes, and ``format.js`` writes numbers.
     ``asof.js`` turns a typed time into a revision.
 
-Not implemented
-    Changing members, users and roles; deleting a prefix; revoking leases; searching in values.
+Limits
+    The console cannot change members, users or roles, delete a prefix, revoke leases, or search in values.
 """
