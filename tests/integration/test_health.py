@@ -105,6 +105,13 @@ def test_the_verdict_follows_failures_down_to_a_lost_quorum_with_users_on(
         done = control.run("status", "--user=root:secret", "--command-timeout=30s")
         assert (done.returncode, done.stdout.splitlines()[0]) == (0, summary)
         assert "zetcdctl member" not in done.stdout
+        done = eventually(
+            lambda control=control: control.run(
+                "get", "a", "--user=root:secret", "--command-timeout=2s"
+            ),
+            lambda done: "the log-in did not complete" in done.stderr,
+        )
+        assert (done.returncode, "quorum" in done.stderr) == (2, True)
     assert zetcd_status(first, "--check").returncode == 22
     assert json.loads(zetcd_status(first, "-w", "json").stdout)[0]["verdict"]["summary"] == summary
     code, body = get(first, "/health/cluster")
