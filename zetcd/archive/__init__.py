@@ -3,7 +3,7 @@
 How it works
     Raft has put everything in one order, and the archive is that order: *base backups*, which are checkpoints, and
     *archive segments*, each with the committed log entries that follow the one before it. A
-    restore opens a base backup and executes the entries behind it, up to the wanted revision or second::
+    restore opens a base backup and executes the entries after it, up to the wanted revision or second::
 
         base 400      segments  401 … 520 │ 521 … 700 │ 701 … 733
                                                ▲ revision 655: base 400 and 256 entries

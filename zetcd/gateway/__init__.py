@@ -1,4 +1,4 @@
-"""Where clients meet the cluster: checks, batches, reads, and the table of who waits for what.
+"""The gateway's core: it validates clients' requests, batches writes, serves reads and tracks pending requests.
 
 How it works
     A gateway turns many small requests into few messages of the node. Its core is without sockets

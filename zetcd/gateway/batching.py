@@ -4,9 +4,9 @@ Requests collect until `ProposalQueue.take` is called, once per turn of the acto
 ``batches_inflight_max`` proposals are unanswered, whatever has collected leaves at once. Otherwise it waits
 for an answer, and the batches grow: the slower the cluster, the larger the batch.
 
-With nobody to lead, requests of the native protocol are refused: its clients ask another member. Those of etcd's
-do not repeat what writes, so it waits here, as in etcd, until there is a leader or its time is up.
-The same holds while raft is at one of its limits.
+Without a leader, native requests are refused, and their clients try another member. etcd's clients do not retry
+writes, so their requests wait here, as in etcd, until there is a leader or they time out. The same applies while
+raft is at one of its limits.
 
 Invariants
     - A request is in exactly one batch, and a batch is proposed once: a proposal that may have been
@@ -49,11 +49,11 @@ from zetcd.scalars import Term
 QUEUE_BYTES_MAX: Final = 64 * 1024 * 1024
 #: A request up to this size is never held back for the bytes of others: ``pending_requests_max`` bounds these.
 SMALL_REQUEST_BYTES: Final = 1024
-#: How long after a refusal the same is proposed again: a leader may be known and not take it yet, or be at a limit.
+#: Delay before a refused batch is proposed again. A known leader may not be ready yet, or may be at a limit.
 AGAIN_SECONDS: Final = 0.05
-#: Requests of one batch while authentication is on: it can name no more callers.
+#: Maximum requests in a batch while authentication is on, because a batch cannot name more callers.
 CALLERS_MAX: Final = 256
-#: Bytes that a request costs in a queue beside its body.
+#: Overhead of a queued request, in addition to its body.
 _REQUEST_OVERHEAD_BYTES: Final = 64
 _SMALL_BYTES: Final = SMALL_REQUEST_BYTES + _REQUEST_OVERHEAD_BYTES
 
@@ -61,17 +61,17 @@ _SMALL_BYTES: Final = SMALL_REQUEST_BYTES + _REQUEST_OVERHEAD_BYTES
 _PASSING_REFUSALS: Final = (NoLeader.number, RequestTooManyRequests.number)
 _NOBODY: Final = Caller()
 _USER_WANTED: Final = error_body(UserEmpty())
-#: Takes a request again of which nothing was done.
+#: Resubmits a request that has had no effect.
 AskAgain = Callable[[Pending], None]
 
 
 def wants_user(pending: Pending, refusal: bytes | msgspec.Raw) -> bool:
-    """Whether a request was refused because this gateway named nobody for it: it thought that it need not."""
+    """Whether a request was refused for lack of a caller, because this gateway thought authentication was off."""
     return pending.caller is None and bytes(refusal) == _USER_WANTED
 
 
 def callers_of(pendings: Sequence[Pending]) -> tuple[tuple[Caller, ...], bytes]:
-    """Return who makes these requests, `CALLERS_MAX` different ones at most, as a `ProposalBatch` says it."""
+    """Return the callers of these requests in the form of a `ProposalBatch`; at most `CALLERS_MAX` differ."""
     first = pendings[0].caller
     if all(pending.caller is first for pending in pendings):
         return (() if first is None else (first,)), b""
@@ -104,7 +104,7 @@ class _Batch:
     #: Term in which it was proposed.
     term: Term
     proposed_at: float
-    #: Everybody in it has timed out by then.
+    #: The time by which every request in the batch has timed out.
     expires: float
     #: Whether it counts towards ``batches_inflight_max``.
     holds_slot: bool = True
@@ -124,9 +124,9 @@ class ProposalQueue:
         """Start empty.
 
         Args:
-            options: of the gateway.
-            replies: take what became of each request.
-            ask_again: takes a request that nobody was named for and that apply wanted a user for.
+            options: the gateway's options.
+            replies: receives the outcome of each request.
+            ask_again: resubmits a request that apply refused because it had no caller.
             awaits_leader: let requests wait until there is a leader, as etcd does, instead of refusing them.
         """
         self._replies = replies
@@ -142,7 +142,7 @@ class ProposalQueue:
         self._relay_seconds = options.election_timeout_seconds
         self._waiting: deque[tuple[Pending, int]] = deque()
         self._waiting_bytes = 0
-        #: The part of them that is not of small requests.
+        #: The waiting bytes that belong to large requests.
         self._large_bytes = 0
         self._batches: dict[int, _Batch] = {}
         self._slots_used = 0
@@ -205,7 +205,7 @@ class ProposalQueue:
         return proposals
 
     def _is_held(self, now: float) -> bool:
-        """Whether nothing may leave, because nobody would take it."""
+        """Whether proposals are held back, because raft would refuse them."""
         return self._awaits_leader and (not self._has_leader or now < self._again_at)
 
     def wake_at(self) -> float:
@@ -305,7 +305,7 @@ class ProposalQueue:
         return Propose(self._last_batch_id, encode(batch))
 
     def _remove(self, batch_id: int) -> list[Pending]:
-        """Forget a batch and return who waits for it; nobody, if it is not (any more) known."""
+        """Remove a batch and return its requests; none if the batch is unknown."""
         batch = self._batches.pop(batch_id, None)
         if batch is None:
             return []
@@ -343,7 +343,7 @@ class ProposalQueue:
                 self._replies.answer_encoded(pending, body)
 
     def refused(self, refusal: ProposeRefused, now: float) -> None:
-        """Tell everybody in a batch why it was not accepted, or let them wait for a leader or for room."""
+        """Fail every request of a refused batch, or requeue the requests to wait for a leader or for room."""
         if self._awaits_leader and refusal.error in _PASSING_REFUSALS:
             self._put_back(refusal.batch_id)
             self._again_at = now + AGAIN_SECONDS
@@ -355,7 +355,7 @@ class ProposalQueue:
             self._replies.fail(pending, error)
 
     def _put_back(self, batch_id: int) -> None:
-        """Let the requests of a batch, of which nothing was begun, wait again, in their order."""
+        """Requeue the requests of a batch that had no effect, in their original order."""
         for pending in reversed(self._remove(batch_id)):
             pending.is_proposed = False
             size = len(encode(pending.request)) + _REQUEST_OVERHEAD_BYTES
@@ -420,7 +420,7 @@ class ProposalQueue:
         return first
 
     def fail_proposed(self, error: ZetcdError) -> None:
-        """Give up everything that was proposed; its outcome is unknown. What still waits stays."""
+        """Fail every proposed request with an unknown outcome. Queued requests are kept."""
         for batch_id in list(self._batches):
             self._fail(batch_id, error)
 

@@ -50,7 +50,7 @@ from zetcd.mvcc.validation import (
 )
 from zetcd.version import LOG_VERSION_BUDGETS, LOG_VERSION_FENCES
 
-#: Bytes a put costs the quota beside its key and value, as in etcd.
+#: Bytes that a put is charged against the quota in addition to its key and value, as in etcd.
 PUT_COST_BYTES: Final = 256
 #: Bytes a lease costs the quota, as in etcd.
 LEASE_COST_BYTES: Final = 64
@@ -150,7 +150,7 @@ def check_request(request: Message) -> None:
     """Check a request that has no check of its own here; most need none.
 
     Raises:
-        ZetcdError: the request is wrong by itself.
+        ZetcdError: the request is invalid.
     """
     check = _CHECKS.get(type(request))
     if check is not None:
@@ -158,10 +158,10 @@ def check_request(request: Message) -> None:
 
 
 def check_versions(request: Message, table: MemberTable) -> None:
-    """Check that every member can execute a request: one that cannot would end at it.
+    """Check that every member can execute a request. A member that cannot would stop at its entry.
 
     Raises:
-        NotCapable: some cannot; names them.
+        NotCapable: some members cannot; the text names them.
     """
     earlier = table.without_users
     if type(request) is PutTTLRequest:
@@ -187,7 +187,7 @@ def check_versions(request: Message, table: MemberTable) -> None:
 
 
 def txn_cost_bytes(request: TxnRequest) -> int:
-    """Return what a transaction costs the quota at most: its dearer branch, as in etcd."""
+    """Return a transaction's maximum cost against the quota. As in etcd, that is its more expensive branch."""
     return max(_branch_cost_bytes(request.success), _branch_cost_bytes(request.failure))
 
 

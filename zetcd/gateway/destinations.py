@@ -131,5 +131,5 @@ class Destinations:
         self.to_apply: list[ToApply] = []
 
     def header(self) -> ResponseHeader:
-        """Return where this member stands now; for answers that read nothing else."""
+        """Return a header with this member's current revision and term, for responses that read nothing else."""
         return ResponseHeader(self.reads.current_revision(), self.info.term)

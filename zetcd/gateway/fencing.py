@@ -36,7 +36,7 @@ def _session_of(secret: bytes) -> int:
 
 
 def write_id_start(secret: bytes, index: Index) -> bytes:
-    """Return how the ids of writes begin that were sent after ``index`` was committed."""
+    """Return the prefix of the write ids for writes that were sent after ``index`` was committed."""
     return _WRITE_ID_START.pack(_session_of(secret), index)
 
 

@@ -62,9 +62,9 @@ _GRAIN_SECONDS: Final = 0.02
 
 #: Continues a request; raises why it is refused.
 Step = Callable[[Pending], None]
-#: Takes None if the member may answer, else the refusal.
+#: A callback that receives None if the member may answer, or else the refusal.
 Admitted = Callable[[ZetcdError | None], None]
-#: Takes whether everything is applied here that was committed when it began to wait.
+#: A callback that is told whether everything committed before the wait began has been applied here.
 Confirmed = Callable[[bool], None]
 
 _FORWARDED: Final = kinds_with(Authorized.LATER)
@@ -133,7 +133,7 @@ def unconfirmed(refusal: ZetcdError) -> ZetcdError:
 
 
 class Gate:
-    """Those at one gateway who wait until the member may answer, or until a refusal is confirmed."""
+    """Holds a gateway's requests until the member may answer, or until a refusal is confirmed."""
 
     def __init__(
         self,
@@ -194,7 +194,7 @@ class Gate:
         if obstacle is None:
             held.then(None)
         elif obstacle in (Obstacle.LEARNER, Obstacle.STANDBY):
-            # It may have been promoted.
+            # This member may have been promoted.
             then = partial(self._decide_unless_promoted, held, obstacle)
             self.confirm(held.started, held.deadline, then, awaits_leader=self.awaits_leader)
         elif now < held.deadline and self._is_worth_waiting(obstacle):
@@ -288,7 +288,7 @@ class Gate:
     # --- once per turn ----------------------------------------------------------------------------
 
     def advance(self, now: float) -> None:
-        """Call back those whose obstacle has gone, and those who wait in vain."""
+        """Call back the waiters whose obstacle has cleared, and those that have timed out."""
         self.due_at = float("inf")
         waiting, self._held = self._held, []
         for held in waiting:

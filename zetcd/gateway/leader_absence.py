@@ -1,4 +1,4 @@
-"""When streams that want a leader end: some time after their member has lost it, as in etcd."""
+"""Decides when to close streams that require a leader: some time after the member has lost it, as in etcd."""
 
 from __future__ import annotations
 
@@ -9,7 +9,7 @@ _ELECTION_TIMEOUTS: Final = 3
 
 
 class LeaderAbsence:
-    """Says once in each absence of a leader that it has lasted too long."""
+    """Signals, once for each period without a leader, that the period has lasted too long."""
 
     __slots__ = ("_has_leader", "_patience_seconds", "_successor_until", "due_at")
 
@@ -18,7 +18,7 @@ class LeaderAbsence:
         self._patience_seconds = _ELECTION_TIMEOUTS * election_timeout_seconds
         self._has_leader = True
         self._successor_until = 0.0
-        #: When `is_due` will say so, in monotonic seconds.
+        #: When `is_due` becomes true, in monotonic seconds.
         self.due_at = float("inf")
 
     @property
@@ -28,7 +28,7 @@ class LeaderAbsence:
 
     @property
     def has_lasted(self) -> bool:
-        """Whether `is_due` has said so in this absence."""
+        """Whether `is_due` has already fired in this period without a leader."""
         return not self._has_leader and self.due_at == float("inf")
 
     def note(self, now: float, *, has_leader: bool) -> None:

@@ -24,11 +24,11 @@ from zetcd.messages.codec import decoder_of, encode
 from zetcd.messages.lease import LeaseTimeToLiveRequest, LeaseTimeToLiveResponse
 from zetcd.messages.node import LeaderAnswer, LeaderRequest
 
-#: An unanswered question is asked again.
+#: Delay before an unanswered question is sent again.
 RESEND_SECONDS: Final = 0.5
-#: A question refused because there is no leader is asked again.
+#: Delay before a question that was refused for lack of a leader is sent again.
 RETRY_SECONDS: Final = 0.05
-#: A question that the leader has left open during a long entry is asked again.
+#: Delay before a question that the leader left open during a long entry is sent again.
 OPEN_SECONDS: Final = 0.25
 #: Questions in one message; the leader's lessor answers them in one turn.
 QUESTIONS_PER_MESSAGE_MAX: Final = 1_000
@@ -63,7 +63,7 @@ class LeaderQuestions:
         self._last_request_id = 0
 
     def add(self, pending: Pending) -> None:
-        """Ask in this turn."""
+        """Queue a question, to be sent in this turn."""
         self._collecting.append(pending)
 
     def take(self, now: float) -> list[LeaderRequest]:
@@ -96,7 +96,7 @@ class LeaderQuestions:
         del self._asked[answer.request_id]
         bodies = _BODIES.decode(answer.body)
         if len(bodies) != len(asked.pendings):
-            # Only a peer of another version could do this; nobody may get a neighbour's answer.
+            # Only a peer of another version could cause this. No client may get another request's answer.
             error = UnknownError("the leader's answer does not fit the question")
             for pending in asked.pendings:
                 self._replies.fail(pending, error)
@@ -112,7 +112,7 @@ class LeaderQuestions:
             else:
                 self._replies.fail_encoded(pending, body)
         if left_open:
-            # Under an id that was never sent: a second copy of this answer would not fit them.
+            # Use an id that was never sent, because a duplicate of this answer would not match the remaining questions.
             self._last_request_id += 1
             self._asked[self._last_request_id] = _Asked(left_open, now + OPEN_SECONDS)
 

@@ -50,7 +50,7 @@ from zetcd.mvcc.backend import BackendSize
 from zetcd.scalars import Index, Term
 from zetcd.version import STORAGE_VERSION
 
-#: A question to raft without an answer is asked again.
+#: Delay before an unanswered status request to raft is sent again.
 STATUS_RESEND_SECONDS: Final = 0.5
 #: Background work may be throttled for this share of the time that its client waits, and at most these seconds.
 _REST_SHARE: Final = 0.1
@@ -129,7 +129,7 @@ class Maintenance:
             if type(pending.request) is not HealthRequest:
                 self._replies.answer(pending, response)
             elif not verdict:
-                # It came after raft was asked.
+                # This request arrived after raft was asked.
                 self.status(pending)
             else:
                 is_known = pending.caller is not None and bool(pending.caller.user)
@@ -187,14 +187,14 @@ class Maintenance:
     # --- the store --------------------------------------------------------------------------------
 
     def defragment(self, pending: Pending) -> Defragment:
-        """Ask apply; it takes as long as it takes, as in etcd. Its client may give up sooner."""
+        """Ask apply to defragment. As in etcd, there is no timeout, but the client may give up."""
         pending.deadline = float("inf")
         self._last_defragment_id += 1
         self._defragments[self._last_defragment_id] = pending
         return Defragment(self._last_defragment_id, _rest_seconds(pending))
 
     def defragmented(self, message: Defragmented, term: Term) -> None:
-        """Hand out what became of a defragmentation."""
+        """Answer a client with the result of its defragmentation."""
         pending = self._defragments.pop(message.request_id, None)
         if pending is None:
             return
@@ -210,7 +210,7 @@ class Maintenance:
             self._replies.fail(pending, DefragmentFailed("apply restarted meanwhile"))
 
     def read_snapshot(self, pending: Pending, needed_index: Index) -> SnapshotRead:
-        """Ask snapshot; the first part takes as long as the file does."""
+        """Ask the snapshot actor for a part. The first part waits until the whole file has been made."""
         request = cast(SnapshotReadRequest, pending.request)
         pending.deadline = float("inf")
         self._last_snapshot_read_id += 1

@@ -49,12 +49,12 @@ from zetcd.messages.node import ChangeMember, ChangeMemberRefused, MemberChanged
 from zetcd.messages.raft import ConfChange, ConfChangeType
 from zetcd.scalars import NodeID, RequestID, Term
 
-#: A change that could not be taken just now is asked for again.
+#: Delay before a temporarily refused change is requested again.
 RETRY_SECONDS: Final = 0.05
 #: Peer URLs of one member, and characters of one; etcd has no limit, a message must have one.
 _URLS_MAX: Final = 16
 _URL_CHARACTERS_MAX: Final = 512
-#: Refusals that are over by themselves.
+#: Transient refusals.
 _PASSING: Final = frozenset(
     {NoLeader.number, NotLeader.number, LeaderChanged.number, RequestTooManyRequests.number}
 )
@@ -69,7 +69,7 @@ class _Change:
     member_id: NodeID
     #: The member as it is added or updated; None = an existing one, by its id.
     member: Member | None
-    #: Name of the question that is out; 0 = none.
+    #: Id of the outstanding request; 0 = none.
     request_id: RequestID = 0
     ask_at: float = 0.0
 
@@ -93,12 +93,12 @@ class MemberChanges:
         """Take a request; it is asked for in this turn.
 
         Raises:
-            ZetcdError: it is wrong by itself.
+            ZetcdError: the request is invalid.
         """
         request = pending.request
         if isinstance(request, MemberAddRequest):
             urls = _checked_urls(request.peer_urls)
-            # As etcd: without the cluster's token, but with the time.
+            # As in etcd, the id is derived from the time, and not from the cluster's token.
             node_id = member_id_of(urls, "", self._options.wall_seconds())
             kind = ConfChangeType.ADD_LEARNER if request.is_learner else ConfChangeType.ADD_NODE
             member = Member(node_id, "", urls, is_learner=request.is_learner)
@@ -137,7 +137,7 @@ class MemberChanges:
         return ChangeMember(self._origin, change.request_id, conf_change)
 
     def refused(self, refusal: ChangeMemberRefused, now: float) -> None:
-        """Consume the word of the leader, or of a raft that knows none."""
+        """Handle a refusal from the leader, or from a raft actor that knows no leader."""
         change = self._find(refusal.request_id)
         if change is None:
             return
@@ -155,7 +155,7 @@ class MemberChanges:
             self._replies.fail(change.pending, error)
 
     def changed(self, changed: MemberChanged, term: Term) -> None:
-        """Consume apply's word that a change is done."""
+        """Handle apply's report that a change is applied."""
         change = self._find(changed.request_id)
         if change is None:
             return

@@ -53,13 +53,13 @@ class GatewayOptions:
     slow_request_seconds: float = float("inf")
     #: Unix seconds: part of the ids of members that are added, as in etcd, and of nothing else.
     wall_seconds: Callable[[], int]
-    #: What users get who have logged in; None = nobody does by password.
+    #: The token provider; None if password log-ins are disabled.
     tokens: Tokens | None = None
-    #: Encrypt what is proposed; None = nobody does.
+    #: The keys that encrypt proposals; None without encryption.
     encryption_keys: EncryptionKeys | None = None
-    #: Hears of every request; None = there is no audit log.
+    #: The audit log, which is told of every request; None if there is none.
     audit: Audit | None = None
-    #: Hears of every failed request.
+    #: The log that is told of every failed request.
     failures: FailureLog = field(default_factory=FailureLog)
     #: Characters of a new password; as `password-length-min`.
     password_length_min: int = 0

@@ -14,16 +14,16 @@ from zetcd.messages.kv import RangeResponse
 
 
 class Credentials(Protocol):
-    """What a client shows of who it is; looked at only while authentication is on."""
+    """The credentials that a client presents. They are checked only while authentication is on."""
 
     @property
     def token(self) -> str:
-        """The token that it got when it logged in; empty: none."""
+        """The token from the client's log-in; empty if it has none."""
         ...
 
     @property
     def common_name(self) -> str:
-        """That of its certificate, if the certificate says who it is; empty otherwise."""
+        """The common name of the client's certificate; empty if it identifies no user."""
         ...
 
 
@@ -103,7 +103,7 @@ class Pending:
         self.request = request
         self.started = started
         self.deadline = deadline
-        #: When the client gives up, which may be later; None = it has not said.
+        #: The client's own deadline, which may be later; None if it sent none.
         self.client_deadline: float | None = None
         self.body_bytes = body_bytes
         #: The client's credentials.
@@ -135,7 +135,7 @@ def begun_nothing(error: ZetcdError) -> ZetcdError:
 
 
 class Replies(Protocol):
-    """How answers leave; each is ignored if the entry is closed."""
+    """The interface for sending responses. A response to a closed request is ignored."""
 
     def answer(self, pending: Pending, response: Message) -> None:
         """End the request with a response made here."""
@@ -150,7 +150,7 @@ class Replies(Protocol):
         ...
 
     def taken_bytes(self, pending: Pending) -> int:
-        """Return a number that grows as long as the client reads, be it other answers."""
+        """Return a counter that grows while the client reads, even if it reads other responses."""
         ...
 
     def connection_of(self, pending: Pending) -> int:
@@ -158,7 +158,7 @@ class Replies(Protocol):
         ...
 
     def unsent_bytes(self) -> int:
-        """Return what the large responses hold that are made and not yet sent."""
+        """Return the size of the large responses that are built but not yet sent."""
         ...
 
     def answer_part(self, pending: Pending, part: RangeResponse) -> bool:

@@ -32,12 +32,12 @@ class Quota:
     def __init__(self, options: GatewayOptions, reads: ReadServer) -> None:
         """Start without knowing the size; ``reads`` has the store."""
         self._quota_bytes = options.quota_bytes
-        #: A store that takes less with all its free pages is far from being full, so they are not counted.
+        #: Size below which the store is far from full even with its free pages, so that they need not be counted.
         self._near_bytes = max(0, options.quota_bytes) // 2 or sys.maxsize
         self._node_id = options.node_id
         self._reads = reads
         self._size = BackendSize(0, 0)
-        #: Free pages do not pass for used ones in it.
+        #: The last measurement did not count free pages as used.
         self._is_exact = False
         #: When `measure` is due.
         self.measure_at = float("-inf")
@@ -55,7 +55,7 @@ class Quota:
         """
         if not cost_bytes or not self._size.refusal(cost_bytes, self._quota_bytes):
             return
-        # What was seen last may be long ago, and compaction may have made room since; or free pages were not counted.
+        # The last measurement may predate a compaction that freed space, or may have counted free pages as used.
         now = pending.started
         if (
             not self._is_exact

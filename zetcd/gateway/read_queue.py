@@ -20,13 +20,13 @@ _SMALL_BYTES: Final = 32 * 1024
 
 
 class RunningRead:
-    """A read on its way, step by step."""
+    """A read that is being executed in steps."""
 
     def __init__(self, pending: Pending, connection: int) -> None:
         """Start before the first step."""
         self.pending = pending
         self.connection = connection
-        #: None: it begins, or begins again, with the next step.
+        #: The remaining slices; None if the next step starts or restarts the read.
         self.slices: Slices | None = None
         #: A part that the client was not ready to take.
         self.part: RangeResponse | None = None
@@ -39,7 +39,7 @@ class RunningRead:
         self.retry_at = 0.0
         #: What the client had taken when the answer was last held back.
         self.taken_bytes = -1
-        #: Auth revision at which its client might read this.
+        #: The auth revision at which the read was authorized.
         self.auth_revision = 0
 
 
@@ -54,7 +54,7 @@ class ReadQueue:
         self._memory_bytes_max = memory_bytes_max
         self._lanes: dict[int, deque[RunningRead]] = {}
         self._order: deque[int] = deque()
-        #: Ascending by `RunningRead.retry_at`.
+        #: Reads that wait for a retry, sorted by `RunningRead.retry_at`.
         self._waiting: deque[RunningRead] = deque()
         self._holders: dict[RunningRead, None] = {}
         self._largest: RunningRead | None = None

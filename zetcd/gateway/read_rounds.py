@@ -21,7 +21,7 @@ from zetcd.gateway.pending import Pending
 from zetcd.messages.node import ReadIndex, ReadIndexResult
 from zetcd.scalars import Index
 
-#: A round that raft refused (no leader, leader changed) is asked again.
+#: Delay before a round that raft refused (no leader, leader changed) is requested again.
 RETRY_SECONDS: Final = 0.02
 
 
@@ -30,7 +30,7 @@ class _Round:
     """The reads that one index answers."""
 
     pendings: list[Pending]
-    #: Every one of these was asked after the last read had arrived.
+    #: Ids of the round's requests to raft, all of which were sent after its last read had arrived.
     request_ids: list[int] = field(default_factory=list)
     ask_at: float = 0.0
 

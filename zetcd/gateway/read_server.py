@@ -69,7 +69,7 @@ from zetcd.scalars import Index, Revision, Term
 
 #: Work of one turn, in keys (about 2 µs each): a few milliseconds.
 TURN_COST_MAX: Final = 4_000
-#: Cost of a read beside its keys.
+#: Fixed cost of a read, in addition to its keys.
 _READ_COST: Final = 4
 #: Bytes that cost as much as one key.
 _BYTES_PER_COST: Final = 1_024
@@ -94,7 +94,7 @@ class _Wait:
 
     index: Index
     pendings: list[Pending]
-    #: Only apply's message will do, not the state of the store.
+    #: The wait ends only with a message from apply, even if the store already has the index.
     needs_message: bool
     is_asked: bool = False
 
@@ -234,7 +234,7 @@ class ReadServer:
             self._step_answers(now, TURN_COST_MAX - cost)
 
     def _note_role(self, record: StandbyRecord, index: Index) -> None:
-        """Go by the role that the store has at a read's index: apply's word of it may still be on its way."""
+        """Use the role that the store has at a read's index, because apply's message about it may be delayed."""
         self._standing.note_role(record, index)
         if record is not NO_RECORD:
             self._gate.changed()
@@ -272,7 +272,7 @@ class ReadServer:
         return 1
 
     def _fail(self, pending: Pending, error: Exception, *, has_sent: bool = False) -> None:
-        """End a read that is refused, unless that must be confirmed first, or in which a defect has shown."""
+        """Fail a read that hit a defect or was refused, unless the refusal must be confirmed first."""
         if not isinstance(error, ZetcdError):
             self._replies.fail(pending, self._defects.contain("a read", error))
         elif has_sent or not self._gate.defers(pending, error, self.add):
@@ -333,7 +333,7 @@ class ReadServer:
             answer.auth_revision = self._guard.revision
             self._authorize(pending, now)
             if type(pending.request) in _LISTS:
-                # It lists what the caller could read when it began.
+                # Restart the read, because it lists what the caller could read when it began.
                 answer.slices = None
         if not self._replies.can_take(pending, now):
             self._wait_for_client(answer, now)

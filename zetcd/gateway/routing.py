@@ -64,7 +64,7 @@ from zetcd.messages.top import TopRequest
 from zetcd.scalars import LeaseID, NodeID
 from zetcd.version import LOG_VERSION_STANDBY
 
-#: Signs tokens.
+#: Size of the key that signs tokens.
 _TOKEN_KEY_BYTES: Final = 32
 #: Greatest lease id; those that a member chooses are positive int63, as in etcd.
 LEASE_ID_MAX: Final = 2**63 - 1
@@ -275,7 +275,7 @@ class Routing:
 
     def _list_leases(self, pending: Pending) -> None:
         if self._to.awaits_leader:
-            # etcd answers it without asking anybody.
+            # etcd answers this request without a quorum.
             self._current_if_possible(pending, self._from_store)
         else:
             self._linearizable(pending)
@@ -289,7 +289,7 @@ class Routing:
         )
 
     def _change_users(self, pending: Pending) -> None:
-        """Propose a change of users and roles; what only the gateway may say is said here."""
+        """Propose a change of users or roles, after filling in the fields that only the gateway may set."""
         checks.check_versions(pending.request, self._to.members)
         request = pending.request
         if type(request) is AuthEnableRequest:

@@ -195,7 +195,7 @@ class Service:
         if self.audit is not None and self.audit.backlog.is_blocked:
             self.audit.admit(pending.request)
         if self.limits.is_active and not self.limits.admit(pending):
-            # It is refused a little later.
+            # The request is refused after a short delay.
             return
         if self.identity.is_enabled and self.guard.must_ask(pending.request):
             self.admission.admit(pending)
@@ -206,7 +206,7 @@ class Service:
             self._routing.handlers[type(pending.request)](pending)
 
     def _begin(self, pending: Pending) -> None:
-        """Take the way that the kind of a request takes; raises why it is refused."""
+        """Route a request by its type, or raise the reason for its refusal."""
         self._routing.handlers[type(pending.request)](pending)
 
     def submit_inside(self, pending: Pending) -> None:
@@ -294,7 +294,7 @@ class Service:
         return self.standing.obstacle(Need.READING) is None
 
     def _note_store(self) -> None:
-        """Remember how far the store is, so that one that replaces it is not served before it is as far."""
+        """Record the store's applied index, so that a replacement store is not served until it has caught up."""
         self.standing.note_applied(self._to.reads.applied_index())
         self.gate.changed()
 
@@ -411,7 +411,7 @@ class Service:
         self._to.questions.ask_again(now)
         self._to.maintenance.leader_changed(info)
         if self._to.proposals.has_older_than(info.term):
-            # Whatever of it the new leader has is applied before the index of this round.
+            # Any earlier proposal that the new leader has is applied before this round's index.
             barrier = Pending(None, 0, _Barrier(info.term), started=now, deadline=float("inf"))
             self._to.rounds.add(barrier)
 
@@ -448,7 +448,7 @@ class Service:
     def is_backed_up(self) -> bool:
         """Whether enough bytes wait to be proposed that large requests should wait outside.
 
-        Not after a long time without a leader: each would wait for the time-outs of all before it.
+        This is false after a long time without a leader, when each request would wait for all earlier ones to time out.
         """
         return self._to.proposals.is_backed_up and not self.leader_absence.has_lasted
 
@@ -505,7 +505,7 @@ class Service:
         self._note_store()
 
     def header(self) -> ResponseHeader:
-        """Return where this member stands now; for answers that read nothing else."""
+        """Return a header with this member's current revision and term, for responses that read nothing else."""
         return self._to.header()
 
     # --- once per turn --------------------------------------------------------------------------

@@ -23,7 +23,7 @@ from zetcd.messages.base import Message
 from zetcd.messages.kv import PutRequest, PutTTLRequest, RangeRequest, TxnRequest
 from zetcd.messages.top import TopRequest, Usage, WriteSpan
 
-#: What a call takes from the countdown beside its bytes.
+#: The amount that a call subtracts from the countdown, in addition to its bytes.
 CALL_BYTES: Final = 4096
 _PERIOD_SECONDS: Final = 10.0
 #: A period counts if it began within this time, so they cover a minute on average.
@@ -49,7 +49,7 @@ class Traffic:
         self._samples_count = 0
         #: Token, user without one, address, prefix. A new token is verified only after its call was sampled.
         self._fresh: list[tuple[str, str, str, bytes, Usage]] = []
-        #: When each began, the newest last.
+        #: The periods with their start times, newest last.
         self.periods: deque[tuple[float, dict[Source, Usage]]] = deque()
         #: Sampled writes with their address, prefix and bytes. They count unless the gateway refuses them.
         self._fresh_writes: list[tuple[Pending, str, bytes, float]] = []

@@ -9,7 +9,7 @@ Invariants
     - A sentence says only what the assessing member knows. Without a leader it speaks of writes through
       that member: the others may be a majority on the far side of a broken network.
     - ``failures_tolerated`` is a lower bound. A member counts only if it answers, votes and keeps up.
-    - No step advises to delete data, and none advises a change of the members that costs the quorum.
+    - No step advises deleting data, and none advises a change of the members that costs the quorum.
 
 Files
     `serving` is the rule for whether a member may answer; the gateways and probes ask it too.
@@ -17,7 +17,7 @@ Files
     `verdict` has the result, which is also the JSON. `roster` finds the state of each member, `findings` what
     is wrong and what to do, `assessment` the conclusion. `text` writes a verdict for people, in `words`. `replacement`
     finds the next step of replacing a member. `recent` keeps the last minutes of a counter.
-    `forecast` says when a store will be full, `space` what to do about it, and `disarm` when NOSPACE goes off.
+    `forecast` says when a store will be full, `space` what to do about it, and `disarm` when NOSPACE clears.
     `evidence` has the findings from what gateways and the supervisor have observed of writes and of the backup.
     `standby` says whether a standby follows its source.
     `repairs` has those about damaged files.
