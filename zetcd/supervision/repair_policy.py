@@ -139,7 +139,7 @@ class RepairPolicy:
         return True
 
     def suspicion(self, role: ActorRole, exit_code: int, now: float, *, hung: bool) -> Found | None:
-        """Return whether an actor's death makes the store suspect. ``hung`` means that it was killed for hanging."""
+        """Return the damage that an actor's death suggests, if any. ``hung`` means that it was killed for hanging."""
         if role not in _READERS or (role, -exit_code) == (ActorRole.GATEWAY, signal.SIGABRT):
             # A native client can make libzmq abort, and must not cost the member its store each time.
             return None

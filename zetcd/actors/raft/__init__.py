@@ -17,7 +17,6 @@ How it works
     log_release     how much of the log may be deleted
     new_log         logs which members a member without a leader waits for
     history_log     logs the histories that have met; stops a member that must yield
-    lost_log        logs that this member's log was lost, and how to join again
     health          exchanges health reports with the other members; what raft knows of who may answer
     metrics         what raft measures
 """
