@@ -184,8 +184,10 @@ initial-cluster = "{initial_cluster}"
 
     def actors(self) -> dict[str, int]:
         """Return the pids of all actors, by name."""
-        status = self.status()
-        assert status is not None, f"{self.name} does not answer"
+        deadline = time.monotonic() + PATIENCE_SECONDS
+        while (status := self.status()) is None:
+            assert time.monotonic() < deadline, f"{self.name} does not answer"
+            time.sleep(0.02)
         return {each.actor: each.pid for each in status.actors}
 
     def kill_actor(self, name: str) -> int:
