@@ -46,7 +46,7 @@ class GrpcTransport:
         self._is_woken = False
 
     def for_child(self, options: ClientOptions, frames_owed: Callable[[], int]) -> GrpcTransport:
-        """Return a new transport for a forked child, which may have given up the right to read the key file."""
+        """Return a new transport for a forked child, which may no longer have permission to read the key file."""
         return GrpcTransport(options, self._tls)
 
     def open(self, number: int, endpoint: str) -> None:
