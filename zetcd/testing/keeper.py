@@ -27,9 +27,9 @@ from zetcd.commands.status import local_configs
 from zetcd.commands.supervise import ACTORS
 from zetcd.config import Config
 from zetcd.config.loading import used_spare_runtime_dir
-from zetcd.supervision.node_status import NodeStatus
 from zetcd.runtime.lmdb.memory_directory import remove_orphans
 from zetcd.runtime.processes.stop_signals import arrived, stop_signals
+from zetcd.supervision.node_status import NodeStatus
 from zetcd.supervision.status_query import ask
 from zetcd.testing.messages import ClusterError, Command, Member, Reply
 
