@@ -211,7 +211,9 @@ def test_keys_are_rotated_while_an_application_writes(site):
             site.type(CHAPTERS["Replace the authorities and keys"], bucket("two"))
         finally:
             first.run("touch stop")
-    assert writes.result() == (0, first.run("zetcdctl get /shop/n --print-value-only"))
+    code, said = writes.result()
+    assert code == 0, said
+    assert said == first.run("zetcdctl get /shop/n --print-value-only")
     site.assert_healthy()
     old = "zetcdctl --endpoints https://node2:2379 --cacert /etc/zetcd/ca.crt"
     assert first.type(f"{old} --cert old/root.crt --key old/root.key get greeting")[0] != 0

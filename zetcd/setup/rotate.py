@@ -60,6 +60,9 @@ def rotate(host: Host, stage: Stage, secret_file: Path | None) -> None:
     secret, config = own_secret(host), load_config(host.config_file)
     wanted = _adopted(secret, secret_file) if secret_file else at_stage(secret, stage, time.time())
     _require_one_rotation(wanted)
+    if host.is_system and secret.stage is stage:
+        # An interrupted run may have left the member stopped.
+        host.run("systemctl", "start", "zetcd")
     with admin.connected(secret) as client:
         members = client.member_list().members
         _require_others_well(client, config)
@@ -71,6 +74,9 @@ def rotate(host: Host, stage: Stage, secret_file: Path | None) -> None:
     wanted = replace(wanted, endpoints=tuple(endpoints))
     wanted.save(host)
     recovery.deposit(host, wanted)
+    if host.is_system:
+        # A new native key makes a running gateway restart, which would delay the leader's hand-over.
+        host.run("systemctl", "stop", "zetcd")
     write_credentials(host, wanted, config, time.time())
     # Only a restart loads a disk key, and closes the connections that old keys have opened.
     _restart(host, "zetcd", "zetcd-archive")
