@@ -45,6 +45,8 @@ _LINGER_MS: Final = 50
 _NEVER_MS: Final = 2**29
 
 _NOBLOCK: Final = int(zmq.NOBLOCK)
+_EVENTS: Final = zmq.EVENTS
+_POLLIN: Final = int(zmq.POLLIN)
 _LOST_EVENTS: Final = {
     int(zmq.EVENT_DISCONNECTED): "the connection was lost",
     int(zmq.EVENT_CLOSED): "the connection was refused",
@@ -205,6 +207,10 @@ def queue_limit(read: int, owed: int) -> int:
     return max(limit, 2 * end + 1) if limit > 2 * read else limit
 
 
+def _has_input(socket: zmq.Socket[bytes]) -> bool:
+    return bool(int(socket.get(_EVENTS)) & _POLLIN)
+
+
 class Transport:
     """The sockets of at most one connection."""
 
@@ -347,7 +353,10 @@ class Transport:
             self._move_limit(self._socket)
         receive = self._socket.recv
         try:
-            while len(frames) < RECEIVE_FRAMES_MAX:
+            # Asking costs less than the exception, but too much to do it for each frame of a batch.
+            while len(frames) < RECEIVE_FRAMES_MAX and (
+                len(frames) > 1 or _has_input(self._socket)
+            ):
                 frames.append(receive(_NOBLOCK))
         except zmq.Again:
             pass
@@ -369,12 +378,9 @@ class Transport:
         if self._failure:
             failure, self._failure = self._failure, ""
             return failure
-        if self._monitor is None:
+        if self._monitor is None or not _has_input(self._monitor):
             return ""
-        try:
-            event = self._monitor.recv_multipart(_NOBLOCK)[0]
-        except zmq.Again:
-            return ""
+        event = self._monitor.recv_multipart(_NOBLOCK)[0]
         kind, value = _EVENT.unpack_from(event)
         if kind in (_SHAKEN, int(zmq.EVENT_CLOSED)):
             self._wrong_ports.explained(self._endpoint)
