@@ -30,6 +30,7 @@ from zetcd.config import Config
 from zetcd.errors import WalCorruption
 from zetcd.runtime.files.durable import OSFileSystem
 from zetcd.runtime.files.history_file import read_history
+from zetcd.runtime.files.synced_end import SYNCED_NAME
 from zetcd.runtime.lmdb import trust as lmdb_trust
 from zetcd.runtime.lmdb.saved_file import CHECKSUM_NAME, DRAFT_NAME, load_file, save_file
 
@@ -71,7 +72,7 @@ class Places(NamedTuple):
             if (memory_dir := lmdb_trust.memory_dir_of(disk)) is not None:
                 found = cls(memory_dir, disk, wal_dir)
                 if found.is_in_memory() and found._stored_tie() == found._current_tie():
-                    return found
+                    return None if _is_log_restored(wal_dir) else found
         return None
 
     @property
@@ -200,6 +201,18 @@ class Places(NamedTuple):
         shutil.rmtree(draft, ignore_errors=True)
         draft.mkdir(mode=0o700)
         return draft
+
+
+def _is_log_restored(wal_dir: Path) -> bool:
+    """Return whether a tool such as ``rsync -a`` has put back an older log, and skipped the unchanged ``db``.
+
+    Each write of the member gives this file equal modification and change times. A tool can restore only the first.
+    """
+    try:
+        found = (wal_dir / SYNCED_NAME).stat()
+    except FileNotFoundError:
+        return False
+    return found.st_mtime_ns != found.st_ctime_ns
 
 
 def home_of(config: Config) -> Path:

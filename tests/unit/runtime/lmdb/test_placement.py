@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import os
 import shutil
 import tempfile
 from collections.abc import Iterator
@@ -20,6 +21,7 @@ from zetcd.messages.raft import History, HistoryState
 from zetcd.mvcc.backend import Table
 from zetcd.runtime.files.durable import OSFileSystem
 from zetcd.runtime.files.history_file import write_history_state
+from zetcd.runtime.files.synced_end import SYNCED_NAME
 from zetcd.runtime.lmdb import trust as lmdb_trust
 from zetcd.runtime.lmdb.defragmentation import DefragmentableStore
 from zetcd.runtime.lmdb.memory_budget import budget_of
@@ -48,6 +50,7 @@ def killed(tmp_path: Path, base: Path) -> Config:
     """A member that has written one row, and was killed."""
     data = tmp_path / "data"
     (data / "wal").mkdir(parents=True)
+    (data / "wal" / SYNCED_NAME).write_bytes(bytes(16))
     config = Config(
         name="a", data_dir=str(data), wal_dir=f"{data}/wal", initial_cluster="a=tcp://a:1"
     )
@@ -114,6 +117,11 @@ def copy_over(disk: Path) -> None:
         shutil.copytree(copy, disk, dirs_exist_ok=True)
 
 
+def restore_changed_files(disk: Path) -> None:
+    """`rsync -a` puts back the files of the log with their old times, and finds no difference in ``disk``."""
+    os.utime(disk.with_name("wal") / SYNCED_NAME, (1, 1))
+
+
 def open_on_disk(disk: Path) -> None:
     assert not lmdb_trust.open_directory(disk, lmdb_trust.witness(disk))
 
@@ -124,7 +132,8 @@ def force_new_cluster(disk: Path) -> None:
 
 
 @pytest.mark.parametrize(
-    "change", [wipe, replace_by_copy, copy_over, open_on_disk, force_new_cluster]
+    "change",
+    [wipe, replace_by_copy, copy_over, restore_changed_files, open_on_disk, force_new_cluster],
 )
 def test_a_changed_data_directory_discards_the_store_in_memory(
     killed: Config, base: Path, change
