@@ -23,6 +23,7 @@ from zetcd.messages.kv import CompactionRequest, DeleteRangeRequest, PutRequest
 from zetcd.messages.lease import LeaseGrantRequest
 from zetcd.mvcc.backend import Table
 from zetcd.offline.check.comparison import compare_table
+from zetcd.runtime.files.checkpoint_tables import ContentCopy
 from zetcd.runtime.files.checkpoints import CheckpointFiles
 from zetcd.runtime.files.durable import OSFileSystem
 from zetcd.runtime.lmdb.backend import LmdbBackend
@@ -181,3 +182,13 @@ def test_a_restored_store_with_checksums_needs_no_version_of_its_cluster(member:
     with member.backend.write() as transaction:
         save_cluster_version(transaction, ClusterVersion(), 0)
     assert member.files.make(member.source).trailer.version == 2
+
+
+def test_no_transaction_is_open_while_a_block_is_written(member: Member) -> None:
+    open_reads: list[int] = []
+    copy = ContentCopy(
+        member.source, lambda _: open_reads.append(member.backend.open_reads()), is_written=False
+    )
+    while copy.step(8192) is None:
+        pass
+    assert set(open_reads) == {0}

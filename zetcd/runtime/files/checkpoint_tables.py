@@ -127,18 +127,24 @@ class ContentCopy:
             noted = [each for each in load_encryption_keys(transaction) if each != CLEAR]
             self._keys = _using(source.keys, noted[-1] if noted else CLEAR)
             self._blocks = BlockWriter(self.tables.snapshot.index, self._keys)
-            capture(transaction, self.history.state, self._add)
+            encoded: list[bytes] = []
+            capture(
+                transaction, self.history.state, lambda block: encoded.append(self._encode(block))
+            )
+        # A write can wait for a stalled disk, and the store reuses no pages while a transaction is open.
+        for each in encoded:
+            write(each)
 
-    def _add(self, block: Block) -> None:
+    def _encode(self, block: Block) -> bytes:
         self._digest.add(block)
-        self._write(self._blocks.encode(block))
+        return self._blocks.encode(block)
 
     def step(self, bytes_max: int) -> Content | None:
         """Write the next block; after the last one, return what they hold. Raises as `HistoryReader.step`."""
         with self._source.read() as transaction:
             records = self.history.step(transaction, bytes_max)
         if records:
-            self._add((int(Table.REV), records))
+            self._write(self._encode((int(Table.REV), records)))
         if not self.history.is_done:
             return None
         digest = self._digest
