@@ -57,7 +57,7 @@ class Keyring:
         self._positions: dict[str, int] = {}
         self._failures: dict[str, int] = {}
         #: What a probe of an endpoint has found.
-        self._is_encrypted: dict[str, bool] = {}
+        self._is_encrypted: dict[str, bool | None] = {}
         self._keys_count = 0
         #: The last one shown; ZeroMQ may come without encryption, so an unencrypted client makes none.
         self._own = self._read_own() if self.is_needed else None
@@ -149,8 +149,10 @@ class Keyring:
             threading.Thread(target=self._probe, args=(endpoint,), daemon=True).start()
         if failures < max(_FAILURES_MAX, 2 * self._keys_count):
             return ""
-        is_encrypted = self._is_encrypted.pop(endpoint, self.is_needed)
+        is_encrypted = self._is_encrypted.pop(endpoint, None)
         self._failures.pop(endpoint)
+        if is_encrypted is None:
+            return ""
         if is_encrypted != self.is_needed:
             return ENCRYPTED if is_encrypted else CLEAR
         if not is_encrypted:

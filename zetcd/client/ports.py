@@ -115,14 +115,19 @@ def address_of(endpoint: str) -> tuple[str, int]:
     return host.strip("[]"), int(port)
 
 
-def is_encrypted(host: str, port: int) -> bool:
+def is_encrypted(host: str, port: int) -> bool | None:
     """Say whether a native port takes encrypted connections only.
+
+    The result is None if no greeting arrives, as from a proxy whose member is down.
 
     Raises:
         OSError: nobody takes the connection.
     """
     question = _ZMTP_GREETING[:_ZMTP_VERSION_BYTES]
-    return b"CURVE" in _ask(host, port, question, _ZMTP_FILLER).data
+    greeting = _ask(host, port, question, _ZMTP_FILLER).data
+    if b"CURVE" in greeting:
+        return True
+    return False if b"NULL" in greeting else None
 
 
 def misdirected(endpoints: Sequence[str], *, has_keys: bool = False) -> str:

@@ -3,6 +3,8 @@
 from __future__ import annotations
 
 import asyncio
+import socketserver
+import threading
 from pathlib import Path
 
 import pytest
@@ -80,6 +82,21 @@ def test_keys_at_a_port_that_speaks_clear_text(files: Path) -> None:
         with pytest.raises(NotConnected, match=r"unencrypted, and keys were given \(cacert\)"):
             client.put(b"k", b"v")
         assert "is unencrypted" in misdirected([member.endpoint], has_keys=True)
+
+
+def test_keys_are_not_blamed_at_a_proxy_whose_member_is_down(files: Path) -> None:
+    with socketserver.TCPServer(("127.0.0.1", 0), socketserver.BaseRequestHandler) as proxy:
+        threading.Thread(target=proxy.serve_forever, daemon=True).start()
+        endpoint = f"tcp://127.0.0.1:{proxy.server_address[1]}"
+        try:
+            with (
+                Client(endpoint, options=options(files)) as client,
+                pytest.raises(NotConnected) as caught,
+            ):
+                client.get(b"k", timeout=2)
+        finally:
+            proxy.shutdown()
+    assert "cacert" not in str(caught.value)
 
 
 def test_no_keys_at_an_encrypted_port_are_noticed_before_connecting(files: Path) -> None:

@@ -93,6 +93,8 @@ class Carrier:
         reason = (error.reason or str(error)).replace("_", " ").lower()
         if "alert" in reason:
             what = " (give --cert and --key)" if "certificate" in reason else ""
+            if "expired" in reason:
+                what = " (renew the client's certificate, then restart the client)"
             self._give_up(f"it refuses the TLS connection: {reason}{what}")
         else:
             self._explain(f"no TLS connection: {reason}")

@@ -144,6 +144,19 @@ def test_tls_with_certificates_on_both_sides(authority: Authority) -> None:
                 client.put(b"k")
 
 
+def test_a_client_is_told_to_renew_its_expired_certificate(authority: Authority) -> None:
+    own = authority.issue("client", days=-0.001)
+    tls = TlsOptions(
+        ca_file=str(authority.file), cert_file=str(own.certificate), key_file=str(own.key)
+    )
+    with (
+        listening(EtcdLike(context_of(authority, wants_certificate=True))) as port,
+        Client(f"https://{HOST}:{port}", options=ClientOptions(tls=tls, timeout=30)) as client,
+        pytest.raises(NotConnected, match="renew the client's certificate"),
+    ):
+        client.put(b"k")
+
+
 def test_nobody_listens_and_a_name_that_does_not_exist() -> None:
     with socket.create_server((HOST, 0)) as server:
         port = server.getsockname()[1]
