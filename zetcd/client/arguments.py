@@ -9,7 +9,7 @@ from __future__ import annotations
 import inspect
 import math
 from collections.abc import Callable
-from enum import IntEnum
+from enum import Enum, IntEnum
 from functools import cache
 from types import UnionType
 from typing import Final, TypeVar, cast, get_args, get_origin, get_type_hints
@@ -48,6 +48,7 @@ def as_bytes(field: str, value: object) -> bytes:
     """Return the argument ``field`` as bytes; text is encoded as UTF-8."""
     if type(value) is bytes:
         return value
+    value = _plain(value)
     if isinstance(value, bytes | bytearray | memoryview):
         return bytes(value)
     if not isinstance(value, str):
@@ -56,6 +57,21 @@ def as_bytes(field: str, value: object) -> bytes:
         return value.encode()
     except UnicodeEncodeError:
         raise InvalidArgument(field=field, value=value, limit="Unicode text") from None
+
+
+def _plain(value: object) -> object:
+    """Return the value of an enum member, the text of a UUID, a decimal or a date, or else ``value``.
+
+    The encoder chooses the text, so that programs find the keys that they wrote with earlier releases.
+    """
+    if isinstance(value, Enum):
+        value = value.value
+    if isinstance(value, str | bytes | int | tuple | list | Message):
+        return value
+    try:
+        return _decoder(str)(encode(value))
+    except (TypeError, ValueError, OverflowError, BufferError):
+        return value
 
 
 def as_seconds(timeout: object, default: float = math.inf, field: str = "timeout") -> float:
@@ -119,6 +135,7 @@ def _converted(field: str, value: object, hint: object) -> object:
     """Return ``value`` as the type ``hint``, or raise the error that names ``field``."""
     if type(value) is hint and not isinstance(value, Message):
         return _encodable(field, value)
+    value = _plain(value)
     if get_origin(hint) is tuple:
         if not isinstance(value, tuple | list | set | frozenset):
             raise wrong_type(field, value, "a tuple or a list")

@@ -2,6 +2,10 @@
 
 from concurrent.futures import ThreadPoolExecutor
 from dataclasses import replace
+from datetime import date, datetime
+from decimal import Decimal
+from enum import Enum
+from uuid import UUID
 
 import pytest
 
@@ -32,6 +36,23 @@ def test_text_is_utf_8_and_answers_are_bytes(client):
         election.campaign("a")
         election.proclaim("b")
         assert election.leader().value == b"b"
+
+
+def test_the_types_that_earlier_releases_accepted_keep_their_bytes(client):
+    names = Enum("Names", {"TEXT": "text", "BYTES": b"bytes", "ONE": 1})
+    for given, stored in (
+        (UUID(int=1), b"00000000-0000-0000-0000-000000000001"),
+        (Decimal("1.50"), b"1.50"),
+        (date(2020, 1, 2), b"2020-01-02"),
+        (datetime.fromisoformat("2020-01-02 03:04"), b"2020-01-02T03:04:00"),
+        (names.TEXT, b"text"),
+        (names.BYTES, b"bytes"),
+        (memoryview(b"view"), b"view"),
+    ):
+        client.put(given, given)
+        assert client.get(stored).kvs[0].value == stored
+        assert client.txn().when(value(given) == given).commit().succeeded
+        assert client.range(given, given, limit=names.ONE).count == 0
 
 
 MISTAKES = {
