@@ -3,6 +3,7 @@
 Invariants
     - Session and transport are used only with the mutex held, and no thread waits while it holds the mutex.
     - ZeroMQ's descriptors are edge-triggered, and a send may consume an edge. So each send is followed by a read.
+    - An exception that interrupts a turn, such as `KeyboardInterrupt`, ends the connection: frames may have been lost.
     - Nothing happens while no thread waits: a client that did nothing for longer than the server's patience
       begins a new session with its next call, and watches resume where they were.
 """
@@ -13,6 +14,7 @@ import math
 import time
 import weakref
 from collections.abc import Callable, Sequence
+from typing import Final
 
 from zetcd.client.arguments import WrongType, as_seconds
 from zetcd.client.call import Call
@@ -25,6 +27,9 @@ from zetcd.client.waiters import Waiter, Waiters, poll
 from zetcd.client.watch import Watch
 from zetcd.client.watch_stream import WatchStream
 from zetcd.errors import ZetcdError
+
+#: How long after its deadline a call ends even if an interrupted turn has made the session forget it.
+_GRACE_SECONDS: Final = 1.0
 
 
 class Client(Calls):
@@ -92,7 +97,9 @@ class Client(Calls):
             for call in calls:
                 self._submit(call)
             for call in calls:
-                self._wait_for(lambda: call.is_done, math.inf)  # noqa: B023 - used at once
+                self._wait_for(lambda: call.is_done, call.deadline + _GRACE_SECONDS)  # noqa: B023 - used at once
+                if not call.is_done:
+                    self._expire(call)
         except BaseException:
             with self._locked():
                 if not self.is_closed:
@@ -100,6 +107,15 @@ class Client(Calls):
                         self._session.cancel(call, time.monotonic())
                     self._flush()
             raise
+
+    def _expire(self, call: Call) -> None:
+        with self._locked():
+            self._check_open()
+            self._turn()
+            if not call.is_done:
+                call.error = call.expired(None)
+                self._session.cancel(call, time.monotonic())
+            self._flush()
 
     def _submit(self, call: Call) -> None:
         with self._locked():
@@ -152,13 +168,23 @@ class Client(Calls):
         """Read what has arrived, and do what is due."""
         session, transport, now = self._session, self._transport, time.monotonic()
         self._has_backlog = False
-        # In this order: what arrived before the end of the connection counts.
-        loss = transport.loss()
-        self._read(now)
-        if loss:
-            session.lost(transport.number, loss, now)
-        if now >= session.wake_at:
-            session.handle_timer(now)
+        try:
+            # In this order: what arrived before the end of the connection counts.
+            loss = transport.loss()
+            self._read(now)
+            if loss:
+                session.lost(transport.number, loss, now)
+            if now >= session.wake_at:
+                session.handle_timer(now)
+        except BaseException:
+            self._recover()
+            raise
+
+    def _recover(self) -> None:
+        """Replace the connection after an exception, so that watches resume and unanswered writes are fenced."""
+        if not self.is_closed:
+            self._session.interrupted(time.monotonic())
+            self._reconnect()
 
     def _read(self, now: float) -> None:
         session, number = self._session, self._transport.number
@@ -173,15 +199,19 @@ class Client(Calls):
         """Do what the session asks for, and wake the threads that it concerns."""
         session, transport, waiters = self._session, self._transport, self._waiters
         while session.state is not SessionState.CLOSED:
-            if (session.connection.number if session.connection else 0) != transport.number:
-                self._reconnect()
-            if not session.outbox:
-                break
-            frames = session.outbox.copy()
-            session.outbox.clear()
-            transport.send(frames)
-            if transport.is_edge_triggered:
-                self._read(time.monotonic())
+            try:
+                if (session.connection.number if session.connection else 0) != transport.number:
+                    self._reconnect()
+                if not session.outbox:
+                    break
+                frames = session.outbox.copy()
+                session.outbox.clear()
+                transport.send(frames)
+                if transport.is_edge_triggered:
+                    self._read(time.monotonic())
+            except BaseException:
+                self._recover()
+                raise
         if session.completed or session.watches.woken:
             session.completed.clear()
             session.watches.woken.clear()

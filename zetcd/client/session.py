@@ -583,6 +583,15 @@ class ClientSession:
         if self.connection is not None and self.connection.number == number:
             self._end_connection(NotConnected(f"{self.connection.endpoint}: {reason}"), now)
 
+    def interrupted(self, now: float) -> None:
+        """Begin again on a new connection, because an exception may have dropped frames or the fence's call."""
+        if self.fence.call is not None:
+            self.fence.call.is_done = True
+            self._ask_fence(now)
+        self._deadline_at = now
+        self._failures = -1  # Not the server's fault: no pause.
+        self._end_connection(NotConnected("an exception interrupted the client"), now, moves=False)
+
     def _end_connection(
         self,
         error: ZetcdError,

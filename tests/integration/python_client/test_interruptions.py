@@ -1,0 +1,65 @@
+"""An exception of a signal handler, raised in the middle of a turn, loses no event and blocks no call."""
+
+import contextlib
+import sys
+from concurrent.futures import ThreadPoolExecutor
+
+import pytest
+
+from tests.integration.cluster import PATIENCE_SECONDS, wait_until
+from zetcd.client import Client
+from zetcd.errors import UnknownOutcome
+
+pytestmark = pytest.mark.integration
+
+
+@contextlib.contextmanager
+def interrupted_at(function):
+    """Raise `KeyboardInterrupt` when this thread enters a function, as a signal can."""
+
+    def interrupt(frame, event, _):
+        if event == "call" and frame.f_code.co_name == function:
+            raise KeyboardInterrupt
+
+    sys.setprofile(interrupt)
+    try:
+        with pytest.raises(KeyboardInterrupt):
+            yield
+    finally:
+        sys.setprofile(None)
+
+
+def test_a_watch_skips_no_event(client, endpoints):
+    with client.watch("k") as watch, Client(endpoints, timeout=PATIENCE_SECONDS) as writer:
+        writer.put("k", "first")
+        with interrupted_at("_delivered"):
+            client.wait(PATIENCE_SECONDS)
+        writer.put("k", "second")
+        assert next(watch.events()).kv.value == b"first"
+
+
+def test_a_fence_whose_answer_was_dropped_is_asked_again(shared):
+    with shared.client() as client:
+        client.get("k")
+        with interrupted_at("_on_response"):
+            client.put("k", "first")
+        with interrupted_at("_succeed"):
+            client.wait(PATIENCE_SECONDS)
+        client.put("k", "second")
+        assert client.get("k").kvs[0].value == b"second"
+
+
+def test_the_write_of_another_thread_ends_although_its_answer_was_dropped(shared):
+    def write():
+        wait_until(lambda: client._waiters.polling, "the main thread to poll")
+        # The writer may read an answer itself, so it writes until the main thread has dropped one.
+        while True:
+            client.put("k", timeout=1)
+
+    with ThreadPoolExecutor(1) as pool, shared.client() as client:
+        client.get("k")
+        writing = pool.submit(write)
+        with interrupted_at("_succeed"):
+            client.wait(PATIENCE_SECONDS)
+        with pytest.raises(UnknownOutcome):
+            writing.result(PATIENCE_SECONDS)
