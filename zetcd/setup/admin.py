@@ -71,6 +71,7 @@ def connected(secret: ClusterSecret) -> Iterator[Client]:
 def _voters(secret: ClusterSecret) -> list[str]:
     """Return the client URLs of the voters, from the first endpoint that answers."""
     trusted, causes = client_authorities(secret.generations), []
+    advice = "If these members are gone, copy join.secret from one that runs."
     for endpoint in secret.endpoints:
         cause = why_unreachable(endpoint, root_context(secret.presented, secret.generations))
         if not cause:
@@ -82,10 +83,10 @@ def _voters(secret: ClusterSecret) -> list[str]:
                 cause = "it belongs to another cluster, perhaps a restored one"
             except ZetcdError as error:
                 cause = f"it cannot list the members ({error})"
+                advice = "The cluster may have no quorum. On a member, run: zetcdctl status"
         causes.append(f"\n  {endpoint}: {cause}")
     raise SetupError(
-        f"no member that the secret names can be used:{''.join(causes)}\n"
-        "If these members are gone, copy join.secret from one that runs.",
+        f"no member that the secret names can be used:{''.join(causes)}\n{advice}",
         ExitCode.JOIN,
     )
 
