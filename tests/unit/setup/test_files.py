@@ -220,6 +220,9 @@ def test_make_certificates_is_strict_and_never_replaces_an_authority(tmp_path):
         assert verifies(tmp_path, "ca.crt", f"{address}.crt", "-verify_ip", address)
     assert verifies(tmp_path, "peer-ca.crt", "node1.peer.crt", "-verify_hostname", "node1")
     assert not verifies(tmp_path, "peer-ca.crt", "node1.crt")
+    key = tmp_path / "node1.key"
+    key.chmod(0o640)
+    assert (make("node1"), key.stat().st_mode & 0o777) == (0, 0o640)
     (tmp_path / "ca.key").unlink()
     before = files(tmp_path)
     assert (make("node4"), make("ca")) == (1, 2)
