@@ -137,11 +137,27 @@ def test_the_first_recovery_file_restores_data_and_access_after_a_rotation(site)
     with pytest.raises(AuthFailed), site.native_shop("b") as shop:
         shop.get(b"/shop/1")
     site.type("b", "grant shop --prefix /shop/", "as after a revocation")
+    site.type("c", "init --restore recovery.secret", f"runs at https://127.0.0.1:{site.ports['b']}")
     # A second restore continues the restored cluster, and not the first one.
     site.stop("b")
     site.archive("b")
     restored = read_secret(site.directory / "b/join.secret").cluster_id
     assert f"of cluster {restored:016x}" in site.type("c", "init --restore recovery.secret")
+
+
+def test_values_under_the_disk_key_of_an_abandoned_rotation_are_restored(site):
+    site.type("a", "rotate begin")
+    site.stop("a")
+    site.start("a")
+    with site.client("a") as root:
+        root.put(b"key", b"value")
+    site.stop("a")
+    site.archive("a")
+    (begun,) = site.directory.glob("archive/setup/*-2-1-*.age")
+    aside = begun.rename("aside")
+    site.type("b", "init --restore recovery.secret", "key")
+    aside.rename(f"{begun}.abandoned")
+    assert "restored revision 2 " in site.type("b", "init --restore recovery.secret")
 
 
 def test_members_join_and_one_is_replaced(site, tmp_path):
@@ -167,6 +183,11 @@ def test_members_join_and_one_is_replaced(site, tmp_path):
     site.join("d", "--replace c")
     wait_until(lambda: [e.name for e in site.members() if e.counts] == list("abd"), "d votes")
     site.type("c", "join a/join.secret", "no longer in the cluster")
+
+    site.archive("a")
+    site.stop("a")
+    site.type("c", "init --restore recovery.secret --dir new", "still runs")
+    site.start("a")
 
     site.type("a", "rotate begin")
     site.type("b", "rotate begin", "another member has begun")

@@ -8,6 +8,7 @@ from __future__ import annotations
 import shutil
 import time
 from collections.abc import Callable
+from contextlib import suppress
 from pathlib import Path
 from typing import Final, NamedTuple
 
@@ -181,8 +182,7 @@ def _plan_restore(
         text = f"{access.url} has no keys of cluster {archive.name}: use zetcd backup restore"
         raise SetupError(text, ExitCode.DATA_DIR)
     secret = recovery.withdraw(store, own[-1], order.recovery_file)
-    if not order.url or access.url == secret.archive.url:
-        _require_stopped(secret)
+    _require_stopped(access, order)
     point, above = find(archive, order.target(archive)), catalog.highest_revision(there, say)
 
     def make_data() -> None:
@@ -206,13 +206,26 @@ def _latest(there: list[catalog.Named], deposits: list[recovery.Deposit]) -> str
     return f"{known[-1]:x}" if known and changed[known[-1]] == max(changed.values()) else ""
 
 
-def _require_stopped(secret: ClusterSecret) -> None:
-    for endpoint in secret.endpoints:
-        if not admin.why_unreachable(
-            endpoint, admin.root_context(secret.presented, secret.generations)
-        ):
+def _require_stopped(access: ArchiveAccess, order: Restore) -> None:
+    """Refuse while a member of any cluster in this archive runs, including one that was just restored from it."""
+    store, file = recovery.opened(access), order.recovery_file
+    clusters: list[ClusterSecret] = []
+    for newest in {each.cluster_id: each for each in recovery.deposits(store)}.values():
+        # The damaged keys of one cluster must not prevent the restore of another.
+        with suppress(SetupError):
+            clusters.append(recovery.withdraw(store, newest, file))
+    clusters = [each for each in clusters if not order.url or each.archive.url == access.url]
+    trusted = [generation for each in clusters for generation in each.generations]
+    signers = {
+        url: each.presented
+        for each in clusters
+        for url in recovery.known_endpoints(store, each, file)
+    }
+    for endpoint, signer in signers.items():
+        say(f"Checking that no member runs at {endpoint}")
+        if not admin.why_unreachable(endpoint, admin.root_context(signer, trusted)):
             raise SetupError(
-                f"the archived cluster still runs at {endpoint}: stop all its members first. "
+                f"the archived cluster still runs at {endpoint}: use zetcd join, or stop all its members first. "
                 "For a rehearsal, copy the archive and name the copy with --archive"
             )
 

@@ -124,6 +124,7 @@ def _enter(
     reach.check_outgoing(secret, running)
     say("Joining:")
     install.prepare_user(host, secret.archive)
+    recovery.record_endpoint(host, secret, config.advertise_client_urls[0])
     # The members are already trying to connect if the old member had this address.
     listed = next((each for each in members if _is_here(each, config)), None)
     listed = listed or _add_learner(host, client, config)

@@ -6,8 +6,10 @@ cluster's secret to the archive's folder ``setup/``, which needs only the public
 
 from __future__ import annotations
 
+import hashlib
 import os
 import re
+from contextlib import suppress
 from pathlib import Path
 from typing import Final, NamedTuple
 
@@ -24,6 +26,9 @@ from zetcd.setup.secret import FILE_BYTES_MAX, ArchiveAccess, ClusterSecret, par
 
 FOLDER: Final = "setup/"
 _NAME: Final = re.compile(FOLDER + r"(\d+)-([0-9a-f]{16})-(\d+)-(\d)-([0-9a-f]{16})\.age")
+#: The suffix that an administrator gives to the copy of a rotation whose only member was lost.
+ABANDONED: Final = ".abandoned"
+_ENDPOINT: Final = ".endpoint"
 _ARCHIVE_LINE: Final = "# archive: "
 _METADATA: Final = "ZETCD_METADATA_CREDENTIALS"
 _PREFIXES: Final = {"s3": "AWS_", "gs": "GOOGLE_", "az": "AZURE_"}
@@ -93,13 +98,43 @@ def deposit(host: Host, secret: ClusterSecret) -> None:
 
 
 def withdraw(store: ObjectStore, name: Deposit, recovery_file: Path) -> ClusterSecret:
-    """Return a secret from the archive."""
+    """Return a secret from the archive, with the disk keys of abandoned rotations: archived values may need them."""
     try:
         content = Identities(recovery_file).unseal(store.read(str(name), FILE_BYTES_MAX))
     except ArchiveMismatch:
         text = f"{recovery_file} does not open {name}: the archive belongs to another cluster, or is damaged"
         raise SetupError(text, ExitCode.DATA_DIR) from None
-    return parse_secret(content, str(name))
+    secret = parse_secret(content, str(name))
+    keys = list(secret.disk_keys)
+    for source, abandoned in _decrypted(store, ABANDONED, recovery_file).items():
+        keys += parse_secret(abandoned, source).disk_keys
+    return replace(secret, disk_keys=tuple(dict.fromkeys(keys)))
+
+
+def record_endpoint(host: Host, secret: ClusterSecret, endpoint: str) -> None:
+    """Put a joining member's client URL into the archive, so that a restore can see whether it still runs."""
+    if host.will(f"record this member's address in {secret.archive.url}"):
+        digest = hashlib.sha256(f"{secret.label} {endpoint}".encode()).hexdigest()[:16]
+        content = sealing_for([secret.archive.recipient])(endpoint.encode())
+        opened(secret.archive).put(
+            f"{FOLDER}{digest}-{secret.cluster_id:016x}{_ENDPOINT}", [content]
+        )
+
+
+def known_endpoints(store: ObjectStore, secret: ClusterSecret, recovery_file: Path) -> list[str]:
+    """Return the client URLs of the members that an archived cluster has had."""
+    joined = _decrypted(store, f"{secret.cluster_id:016x}{_ENDPOINT}", recovery_file)
+    return [*secret.endpoints, *(each.decode() for each in joined.values())]
+
+
+def _decrypted(store: ObjectStore, suffix: str, recovery_file: Path) -> dict[str, bytes]:
+    """Return the files with this suffix by name. A damaged one is skipped, so that it prevents no restore."""
+    unseal, found = Identities(recovery_file).unseal, {}
+    for each in store.listed(FOLDER):
+        if each.name.endswith(suffix):
+            with suppress(ArchiveMismatch):
+                found[each.name] = unseal(store.read(each.name, FILE_BYTES_MAX))
+    return found
 
 
 def archive_named_in(recovery_file: Path) -> str:

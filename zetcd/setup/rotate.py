@@ -108,7 +108,8 @@ def _require_one_rotation(wanted: ClusterSecret) -> None:
         if each.generation == own.generation and each.fingerprint != own.fingerprint:
             raise SetupError(
                 "another member has begun this rotation. Copy its join.secret here, and run: zetcd rotate begin "
-                f"join.secret\nIf it was lost before any other member had that file, delete {each} in the archive."
+                f"join.secret\nIf it was lost before any other member had that file, append {recovery.ABANDONED} "
+                f"to the name of {each} in the archive. Do not delete that file: a restore may need its disk key."
             )
 
 
