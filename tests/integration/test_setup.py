@@ -57,7 +57,7 @@ class Site:
         process.wait()
 
     def join(self, name, options=""):
-        self.type(name, f"join a/join.secret {options}")
+        assert "Delete" not in self.type(name, f"join a/join.secret {options}")
         self.start(name)
         self.type(name, f"join {name}/join.secret {options}")
 

@@ -65,7 +65,9 @@ def join(host: Host, place: Place, secret_file: Path, replaced: str) -> None:
             say(f"{config.name} has no vote yet. Once it runs, promote it:\n  {again}")
         elif not own.is_learner or host.will(f"promote {config.name} once it has caught up"):
             _promote(client, replace(own, name=config.name))
-    if not host.is_dry_run and not secret_file.samefile(host.secret_file):
+    # With --dir, the file may belong to another member on this machine.
+    is_in_use = not host.is_system and secret_file.with_name(host.config_file.name).exists()
+    if not (host.is_dry_run or is_in_use or secret_file.samefile(host.secret_file)):
         say(f"Delete the copied {secret_file}: this machine has its own in {host.directory}.")
 
 
