@@ -147,6 +147,9 @@ def config_from_table(table: Mapping[str, object], source: str = "") -> Config:
     """Return the configuration of a parsed file, with TOML's keys; raises `ConfigError`."""
     problems: list[Problem] = []
     config = _read(table, problems)
+    if not problems and os.access(config.wal_dir, os.R_OK) and not validate(config):
+        # It is valid with or without a log. Listing the log would make `zetcd status` wait for a stalled disk.
+        return config
     is_member = holds_log(config.wal_dir)
     if is_member:
         config = _with_readable_cluster(config)

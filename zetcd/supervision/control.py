@@ -2,6 +2,9 @@
 
 from __future__ import annotations
 
+import contextlib
+import os
+import time
 from collections.abc import Callable
 from pathlib import Path
 
@@ -18,6 +21,17 @@ from zetcd.supervision.node_status import (
 
 #: Bytes of a question; a longer one closes the connection.
 _REQUEST_BYTES_MAX = 4_096
+_CENTURY_SECONDS = 100 * 365 * 86_400
+
+
+def _postdate_access(path: Path) -> None:
+    """Keep `connect` from updating the access time of a socket, for which it would wait on a stalled disk.
+
+    With ``relatime``, the default mount option, the kernel leaves an access time in the future alone.
+    """
+    now = time.time()
+    with contextlib.suppress(OSError, OverflowError):
+        os.utime(path, (now + _CENTURY_SECONDS, now))
 
 
 class ControlServer:
@@ -35,6 +49,7 @@ class ControlServer:
         self._socket.setsockopt(zmq.LINGER, 0)
         self._socket.setsockopt(zmq.MAXMSGSIZE, _REQUEST_BYTES_MAX)
         self._socket.bind(f"ipc://{runtime_dir}/{CONTROL_NAME}")
+        _postdate_access(runtime_dir / CONTROL_NAME)
         if not (runtime_dir / SUPERVISOR_NAME).exists():
             # `zetcd status` recognises a member by these two names, and the supervisor's inbox may be elsewhere.
             self._socket.bind(f"ipc://{runtime_dir}/{SUPERVISOR_NAME}")
