@@ -29,6 +29,8 @@ from zetcd.wal.segment import SEGMENT_HEADER_BYTES, SegmentHeader
 
 #: Bytes read from the disk at once while looking for entries.
 READ_BYTES: Final = 128 * 1024
+#: A batch of this size is decoded only once for consecutive reads.
+_LARGE_BATCH_BYTES: Final = 2 * 1024 * 1024
 
 
 @dataclass(slots=True)
@@ -45,7 +47,7 @@ class Segment:
 class LogReader:
     """Reads entries; keeps at most one segment file open."""
 
-    __slots__ = ("_directory", "_file", "_filesystem", "_number", "_segments")
+    __slots__ = ("_directory", "_file", "_filesystem", "_number", "_segments", "large_batch")
 
     def __init__(
         self, filesystem: FileSystem, directory: str, segments: Mapping[int, Segment]
@@ -57,6 +59,9 @@ class LogReader:
         self._file: File | None = None
         #: Segment that ``_file`` belongs to.
         self._number = -1
+        #: The batch that was read last, if it is large: its location and its entries. A stalled disk leaves such
+        #: batches behind, and each takes many reads.
+        self.large_batch: tuple[Location, tuple[LogEntry, ...]] | None = None
 
     def read(
         self, index: LogIndex, low: Index, high: Index, bytes_max: int
@@ -97,6 +102,7 @@ class LogReader:
 
     def close(self) -> None:
         """Close the file that is open; the next read opens what it needs."""
+        self.large_batch = None
         if self._file is not None:
             self._file.close()
             self._file = None
@@ -137,9 +143,21 @@ class _Walk:
             raise self._error(segment, "the batch header fails its checksum")
         entries: tuple[LogEntry, ...] = ()
         if header.first_index and header.first_index <= index <= header.last_index:
-            entries = self._entries(self._batch(header, segment), index)
+            entries = self._batch_entries(header, segment, index)
         self._location = Location(number, offset + header.length)
         return entries
+
+    def _batch_entries(
+        self, header: BatchHeader, segment: Segment, index: Index
+    ) -> tuple[LogEntry, ...]:
+        """Return the entries of the batch at this location, at least those from ``index`` on."""
+        kept, self._reader.large_batch = self._reader.large_batch, None
+        if header.length < _LARGE_BATCH_BYTES:
+            return self._entries(self._batch(header, segment), index)
+        if kept is None or kept[0] != self._location:
+            kept = (self._location, self._entries(self._batch(header, segment), 0))
+        self._reader.large_batch = kept
+        return kept[1]
 
     def _batch(self, header: BatchHeader, segment: Segment) -> Batch:
         self._fill(header.length, segment)

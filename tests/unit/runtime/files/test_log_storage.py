@@ -5,6 +5,7 @@ from __future__ import annotations
 import errno
 from collections.abc import Callable
 
+import psutil
 import pytest
 from hypothesis import given, settings
 from hypothesis import strategies as st
@@ -21,6 +22,7 @@ from zetcd.messages.raft import (
 )
 from zetcd.messages.storage import StorageAppend, TermRun
 from zetcd.runtime.files import log_storage
+from zetcd.runtime.files.durable import OSFileSystem
 from zetcd.runtime.files.log_scan import segment_names
 from zetcd.runtime.files.log_storage import LogOptions, LogStorage, open_log
 from zetcd.wal.segment import decode_segment_header, parse_segment_name
@@ -83,6 +85,18 @@ def test_members_with_the_same_entries_begin_their_segments_at_different_ones() 
         assert len(reopened(disk, storage).read(1, 101, 1 << 20)) == 100
         cuts.add(first_indexes_of(disk)[1])
     assert len(cuts) == 3
+
+
+def test_a_large_batch_is_read_once_however_many_reads_it_takes(tmp_path) -> None:
+    storage = open_log(OSFileSystem(), str(tmp_path), options())
+    written = appended(1, 16, data=bytes(1 << 19))
+    storage.append([written])
+    before = psutil.Process().io_counters().read_chars
+    assert [storage.read(index, 17, 1)[0] for index in range(1, 17)] == list(written.entries)
+    assert psutil.Process().io_counters().read_chars - before < 2 * storage.log_bytes
+    storage.append([appended(16, 16, term=2)])
+    assert storage.read(15, 17, 1 << 20) == (written.entries[14], entry(16, term=2))
+    storage.close()
 
 
 def test_a_new_log_is_pristine_and_empty(disk: MemoryFileSystem) -> None:
