@@ -42,6 +42,7 @@ INTERNAL: Final = {
     "LeaseCheckpoint",
     "LeaseCheckpointRequest",
     *("Flow", "GatewayTraffic", "MemberTraffic", "TopAnswer", "TopQuery", "TrafficQuery", "Usage"),
+    *("StorePressure", "WriteSpan"),
 }
 
 
