@@ -137,11 +137,17 @@ def test_the_first_recovery_file_restores_data_and_access_after_a_rotation(site)
     with pytest.raises(AuthFailed), site.native_shop("b") as shop:
         shop.get(b"/shop/1")
     site.type("b", "grant shop --prefix /shop/", "as after a revocation")
+    with site.client("b") as root:
+        root.role_delete("shop")
+    site.type("b", "grant shop --prefix /shop/")
     site.type("c", "init --restore recovery.secret", f"runs at https://127.0.0.1:{site.ports['b']}")
     # A second restore continues the restored cluster, and not the first one.
     site.stop("b")
     site.archive("b")
     restored = read_secret(site.directory / "b/join.secret").cluster_id
+    first = read_secret(site.directory / "a/join.secret").cluster_id
+    site.type("c", "init --restore recovery.secret --to-revision 2", f"--cluster: {first:016x}")
+    assert "To restore another point" in site.type("b", "init --restore recovery.secret")
     assert f"of cluster {restored:016x}" in site.type("c", "init --restore recovery.secret")
 
 

@@ -18,14 +18,14 @@ from zetcd.apply import Identity
 from zetcd.apply.auth_tables import WritableAuthTables
 from zetcd.archive.times import time_text
 from zetcd.backup import catalog
-from zetcd.backup.points import Target, find
+from zetcd.backup.points import RestorePoint, Target, find
 from zetcd.backup.replay import ArchiveReplay, Progress
 from zetcd.backup.repository import Keys, StoredArchive
 from zetcd.backup.restore import restore
 from zetcd.backup.stores.age_keys import Identities
 from zetcd.config import Config
 from zetcd.config.loading import holds_log
-from zetcd.errors import ExitCode
+from zetcd.errors import ExitCode, NotArchived
 from zetcd.messages.auth import AuthState, Role, User
 from zetcd.offline.restore import founders_of, make_member
 from zetcd.runtime.files.runtime_directory import UNFINISHED_NAME
@@ -79,6 +79,10 @@ def init_restored(host: Host, place: Place, order: Restore, progress: Progress) 
         raise _already_set_up(host, secret)
     if secret is not None and secret.cluster_id:
         say("This machine was restored before. Its data is kept, and nothing is restored again.")
+        say(
+            "To restore another point, stop all members, and move "
+            f"{host.directory} and the data directory away on each."
+        )
         _found(host, secret, planned, lambda: None)
     else:
         if secret is None:
@@ -183,7 +187,7 @@ def _plan_restore(
         raise SetupError(text, ExitCode.DATA_DIR)
     secret = recovery.withdraw(store, own[-1], order.recovery_file)
     _require_stopped(access, order)
-    point, above = find(archive, order.target(archive)), catalog.highest_revision(there, say)
+    point, above = _find_point(archive, order, there), catalog.highest_revision(there, say)
 
     def make_data() -> None:
         revision = restore(archive, point, config, _REVISION_BUMP, progress, above=above)
@@ -192,6 +196,20 @@ def _plan_restore(
 
     restores = deposits[-1].restores + 1
     return replace(secret, archive=access, cluster_id=0, restores=restores), make_data
+
+
+def _find_point(archive: StoredArchive, order: Restore, there: list[catalog.Named]) -> RestorePoint:
+    """Return the point to restore. If the archive lacks it, the error names the clusters that may have it."""
+    try:
+        return find(archive, order.target(archive))
+    except NotArchived as error:
+        others = ", ".join(each.name for each in there if each.archive is not archive)
+        if not others:
+            raise
+        raise NotArchived(
+            f"{error.detail}\nOnly cluster {archive.name} was searched. "
+            f"Select another with --cluster: {others}"
+        ) from None
 
 
 def _last_change(archive: StoredArchive) -> int:
