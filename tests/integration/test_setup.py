@@ -15,7 +15,7 @@ from zetcd.client import Client, ClientOptions
 from zetcd.client.curve import CurveOptions
 from zetcd.client.web import TlsOptions
 from zetcd.commands.main import main
-from zetcd.errors import AuthFailed, PermissionDenied, ZetcdError
+from zetcd.errors import AuthFailed, ExitCode, PermissionDenied, ZetcdError
 from zetcd.setup.host import Host
 from zetcd.setup.recovery import make_recovery_file
 from zetcd.setup.secret import read_secret
@@ -46,6 +46,9 @@ class Site:
         self.processes[name] = subprocess.Popen([*ZETCD, "supervise", f"{name}/config.toml"])
 
         def answers():
+            # On a busy machine, a new member can give up before it is answered. Its unit restarts it, too.
+            if self.processes[name].poll() == ExitCode.JOIN:
+                self.processes[name] = subprocess.Popen(self.processes[name].args)
             with suppress(ZetcdError), self.client(name) as client:
                 return client.health().writes == "work"
 
