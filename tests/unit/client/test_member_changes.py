@@ -71,4 +71,4 @@ def test_of_the_asynchronous_client() -> None:
 
     with ScriptedServer(answer) as server:
         assert asyncio.run(asyncio.wait_for(main(), 30)) == list(ANSWERS.values())
-        assert asked(server) == ASKED
+    assert asked(server) == ASKED
