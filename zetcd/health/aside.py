@@ -7,6 +7,8 @@ this member takes to apply it. Load and long entries also take time, so only the
 * the member waits for its disk, even if it makes some progress;
 * any delay while the member catches up after a start or a stall.
 
+A backlog that is nearly full counts before it causes a delay, so that the calls under way still succeed.
+
 Invariants
     - A member steps aside only while another one is known to serve.
     - The caller counts time in its own ticks, so a pause of the whole member is no delay.
@@ -55,6 +57,8 @@ class Progress(NamedTuple):
     #: apply waits for a disk, or the log's disk is far behind.
     waits_for_disk: bool = False
     is_contradicted: bool = False
+    #: The leader will soon stop sending entries, because too many wait for this member's disk.
+    is_backlog_nearly_full: bool = False
 
 
 def serves(report: MemberReport) -> bool:
@@ -97,13 +101,17 @@ class AsideRule:
         else:
             self._count_delay(progress, seconds)
         self._applied = progress.applied
+        if progress.is_backlog_nearly_full:
+            self.lag, self._late_at = STALLED, self._now
         if self.lag == STALLED:
             self._stalled_at = self._now
         if progress.elsewhere is None:
             self.reason = ""
         elif progress.is_contradicted:
             self.reason = CONTRADICTED
-        elif self.reason or progress.elsewhere > progress.applied:
+        elif (
+            self.reason or progress.is_backlog_nearly_full or progress.elsewhere > progress.applied
+        ):
             # A member that is no further may be stalled too, and not have said so yet.
             self.reason = self.lag
 

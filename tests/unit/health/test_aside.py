@@ -44,6 +44,13 @@ def test_a_member_that_takes_no_entries_learns_from_the_others_that_it_is_behind
     assert member.run(1.2, speed=0, committed=member.applied)[-1] == STALLED
 
 
+def test_a_member_steps_aside_before_its_backlog_is_full_if_another_one_serves():
+    member = Member()
+    assert all(member.run(5, speed=10, is_backlog_nearly_full=True))
+    assert not any(member.run(1, speed=10, is_backlog_nearly_full=True, elsewhere=None))
+    assert not member.run(1, speed=10)[-1]
+
+
 def test_a_store_that_crawls_steps_aside_only_if_it_waits_for_its_disk():
     assert Member().run(3, speed=1, waits_for_disk=True)[-1] == STALLED
     assert not any(Member().run(60, speed=1))

@@ -15,6 +15,7 @@ from zetcd.actors.raft.liveness import LivenessCheck
 from zetcd.config import Config
 from zetcd.health.aside import STALLED, AsideRule, Progress
 from zetcd.messages.aside import StepAside
+from zetcd.raft.inflights import UNSYNCED_WINDOWS
 from zetcd.raft.raw_node import RawNode
 from zetcd.runtime.mailbox import Address, Mailbox
 
@@ -23,6 +24,8 @@ _INTERVAL_SECONDS: Final = 0.05
 _STEP_SECONDS_MAX: Final = 0.2
 #: The patience is an election timeout, but at least this long.
 _PATIENCE_SECONDS_MIN: Final = 1.0
+#: A backlog is nearly full at this share of its limit.
+_NEARLY_FULL: Final = 15 / 16
 
 
 class AsideCheck:
@@ -38,6 +41,7 @@ class AsideCheck:
         self._liveness = liveness
         self._rule = AsideRule(max(_PATIENCE_SECONDS_MIN, config.election_timeout / 1000))
         self._observed_at = 0.0
+        self._nearly_full_bytes = _NEARLY_FULL * UNSYNCED_WINDOWS * config.raft.inflight_bytes_max
 
     def neighbour_started(self, neighbour: Address) -> None:
         """Resync with a new incarnation."""
@@ -62,6 +66,8 @@ class AsideCheck:
     def _observe(self, core: RawNode, now: float, *, has_store: bool) -> Progress:
         status = core.status()
         apply = self._liveness.apply_activity() if self._rule.behind_seconds else None
+        # Uncommitted entries also wait for the other members' disks.
+        backlog_bytes = status.unstable_bytes - status.uncommitted_bytes
         return Progress(
             status.applied if has_store else 0,
             status.committed,
@@ -70,6 +76,8 @@ class AsideCheck:
             waits_for_disk=status.is_storage_stalled
             or (apply is not None and apply.waits_for_disk),
             is_contradicted=core.history.divergence is not None,
+            is_backlog_nearly_full=status.is_storage_stalled
+            and backlog_bytes > self._nearly_full_bytes,
         )
 
     def _announce(self, reason: str) -> None:
