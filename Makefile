@@ -323,21 +323,22 @@ bench-standby: $(VENV)/.bench-stamp ## measure a standby's lag, a cutover's paus
 	$(COMPILED) exec $(BIN)/python -m bench standby --program "$(APISERVER)"
 
 # --- set-up: idempotent; a stamp is newer than what it was made from ---------------------------------
+# The lock files are complete. Without --no-deps, the pip of Debian 12 can pass over the pin of a package with extras.
 
 $(VENV)/.run-stamp: requirements.lock pyproject.toml hatch_build.py $(wildcard zetcd/gateway/etcd/proto/*.proto) | $(BIN)/python
 	@echo "zetcd: installing what it needs to run into $(VENV)"
-	$(PIP) install --require-hashes --requirement requirements.lock
+	$(PIP) install --no-deps --require-hashes --requirement requirements.lock
 	$(PIP) install --no-deps --no-build-isolation --editable .
 	touch $@
 
 $(VENV)/.dev-stamp: requirements-dev.lock $(VENV)/.run-stamp
 	@echo "zetcd: installing what its tests need into $(VENV)"
-	$(PIP) install --require-hashes --requirement requirements-dev.lock
+	$(PIP) install --no-deps --require-hashes --requirement requirements-dev.lock
 	touch $@
 
 $(VENV)/.bench-stamp: requirements-bench.lock $(VENV)/.run-stamp
 	@echo "zetcd: installing what its benchmark needs into $(VENV)"
-	$(PIP) install --require-hashes --requirement requirements-bench.lock
+	$(PIP) install --no-deps --require-hashes --requirement requirements-bench.lock
 	touch $@
 
 # Wheels only: old versions have none for a new Python, and do not build there. The oldest Python has them all.
@@ -358,7 +359,7 @@ $(NEWEST)/.stamp: requirements-dev.lock | $(VENV)/.run-stamp
 	  [ -x "$$python" ] || micromamba create -y -q -p "$(CURDIR)/build/python" -c conda-forge python=$(NEWEST_PYTHON)
 	fi
 	"$$python" -m venv --clear $(NEWEST)
-	$(NEWEST)/bin/python -m pip --disable-pip-version-check --quiet install --require-hashes --requirement requirements-dev.lock
+	$(NEWEST)/bin/python -m pip --disable-pip-version-check --quiet install --no-deps --require-hashes --requirement requirements-dev.lock
 	touch $@
 
 $(RELEASE)/.stamp: $(VENV)/.dev-stamp $(shell find zetcd -name '*.[ch]' -o -name '*.py' -not -name '*_pb2.py')
