@@ -103,10 +103,13 @@ class ArenaNode(Node):
     def footprints(self) -> dict[str, Footprint]:
         """Return what each actor occupies now."""
         found: dict[str, Footprint] = {}
-        for actor, pid in self.actors().items():
+        status = self.status()
+        assert status is not None, f"{self.name} does not answer"
+        for each in status.actors:
             try:
-                process = psutil.Process(pid)
-                found[actor] = Footprint(process.num_fds(), process.memory_info().rss)
+                process = psutil.Process(each.pid)
+                rss_bytes = process.memory_info().rss
+                found[each.actor] = Footprint(process.num_fds(), rss_bytes, status.version)
             except psutil.NoSuchProcess:
                 continue
         return found

@@ -23,6 +23,8 @@ class Footprint(NamedTuple):
 
     fds: int
     rss_bytes: int
+    #: The release that it runs. Releases differ in their sockets, so their descriptors are not compared.
+    version: str = ""
 
 
 def check_footprints(
@@ -34,7 +36,7 @@ def check_footprints(
         if new is None:
             yield f"{name} has no {actor} any more"
             continue
-        if new.fds > old.fds * _FDS_SHARE + _FDS_MORE:
+        if new.version == old.version and new.fds > old.fds * _FDS_SHARE + _FDS_MORE:
             yield f"{actor} of {name} had {old.fds} descriptors and has {new.fds}"
         if new.rss_bytes > old.rss_bytes * _RSS_SHARE + _RSS_MORE_BYTES:
             yield f"{actor} of {name} had {old.rss_bytes} bytes of memory and has {new.rss_bytes}"
