@@ -1,23 +1,23 @@
-"""zetcd: etcd's job in Python, a cluster of actor processes joined by ZeroMQ.
+"""zetcd: an etcd-compatible key-value store in Python, built from actor processes connected by ZeroMQ.
 
 Public modules
     client, messages, errors, curve_keys, testing
 
-One member
+Components of a member
     supervisor, supervision   start, restart and stop the actors
     actors                    the processes, which wait for messages and act on them
-    core                      the decisions, which never wait
-    gateway                   the requests of clients, and the console
+    core                      the decision logic, which never blocks
+    gateway                   client request handling and the console
     runtime                   sockets, files, LMDB and processes
-    health                    the verdict, and the rules for when a member serves
+    health                    the health verdict, and the rules for when a member serves clients
 
-Programs beside a member
+Programs that run alongside a member
     commands, setup, backup, standby, offline, operator
 
-Shared by all
+Shared packages
     api, config, telemetry, common, compat
 
-`docs/architecture.md` explains how they work together.
+See `docs/architecture.md` for how these packages fit together.
 """
 
 from zetcd.compat.imports import install as _install_old_paths

@@ -1,4 +1,4 @@
-"""`python -m zetcd`."""
+"""Entry point for `python -m zetcd`."""
 
 from zetcd.commands.main import main
 

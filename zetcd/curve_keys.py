@@ -1,4 +1,4 @@
-"""Re-exports `zetcd.common.keys.curve` under the name that programs written for 0.2.0 import."""
+"""Re-exports `zetcd.common.keys.curve` for compatibility with programs written for version 0.2.0."""
 
 from zetcd.common.keys.curve import (
     KeyOwner,

@@ -1,15 +1,18 @@
 """Defines all of zetcd's errors and exit codes.
 
-Two families
-    Operating errors (`ZetcdError`) are values of the protocol: they carry a gRPC code, etcd's exact
-    text (its clients recognise an error by that text alone) and say whether a client may try again.
-    Defects are assertions (`InvariantViolation`): they end the process, or the one call that `zetcd.common.defects` contains.
+Two kinds of errors
+    Operational errors (`ZetcdError`) are part of the protocol. Each has a gRPC code, a retry class, and a message that
+    matches etcd's exactly, because etcd clients recognize errors only by their text. Bugs surface as assertion failures
+    (`InvariantViolation`). These terminate the process, unless `zetcd.common.defects` confines the failure to a single
+    call.
 
 Invariants
-    - A ``number`` is on the wire and is never reused; new errors take new numbers.
-      1-63 are etcd's catalogue, 64-99 further texts an etcd client may see, from 100 on zetcd's own.
-    - While applying, only errors with ``is_deterministic`` may be answered: every member comes to
-      the same result. Any other error there stops the node, because members would diverge.
+    - An error's ``number`` is part of the wire format and is never reused, so new errors always get new numbers.
+      Numbers 1-63 are etcd's standard errors, 64-99 are other errors that an etcd client may see, and 100 and above are
+      specific to zetcd.
+    - While applying an entry, only errors with ``is_deterministic`` set may be returned to the client, because every
+      member reaches the same result for those. Any other error at that stage stops the node, since the members could
+      otherwise diverge.
 """
 
 from __future__ import annotations
@@ -43,13 +46,13 @@ class Code(IntEnum):
 
 
 class RetryClass(IntEnum):
-    """What a client may do after an error."""
+    """Indicates whether a client may retry a request after an error."""
 
-    #: Nothing was done; the same request may be sent again, here or to another member.
+    #: The request had no effect, and can be retried on the same member or a different one.
     SAFE = 0
-    #: The outcome is unknown; a mutation must not be sent again without checking first.
+    #: The outcome is unknown. A mutation must not be retried without first checking whether it was applied.
     AMBIGUOUS = 1
-    #: Nothing was done, and the same request will fail again until something else changes.
+    #: The request had no effect, and retrying it will fail in the same way until something else changes.
     NEVER = 2
 
 
@@ -57,23 +60,23 @@ class ExitCode(IntEnum):
     """Exit codes of the ``zetcd`` processes."""
 
     OK = 0
-    #: A defect or an error without a code of its own.
+    #: A bug, or an error that has no specific exit code.
     FAILED = 1
-    #: The command line is wrong.
+    #: The command line is invalid.
     USAGE = 2
-    #: The configuration is wrong.
+    #: The configuration is invalid.
     CONFIG = 3
-    #: The log on disk has damaged entries that were already acknowledged, and an administrator must intervene.
+    #: Entries that were already acknowledged are damaged in the on-disk log. An administrator must intervene.
     CORRUPTION = 4
-    #: A write or fsync failed; it was not retried.
+    #: A write or fsync failed and was not retried.
     DISK = 5
-    #: Actors died too often in a row.
+    #: Actors crashed too many times in a row.
     GIVE_UP = 6
     #: The data directory belongs to another member, cluster or version, or is in use.
     DATA_DIR = 7
-    #: A listen address is in use.
+    #: A listen address is already in use.
     PORT_IN_USE = 8
-    #: An actor asks to be restarted immediately, to restore a checkpoint or to use another key.
+    #: An actor is requesting an immediate restart in order to restore a checkpoint or switch to a different key.
     RESTORE = 9
     #: The member was removed from the cluster, so its data directory can no longer be used.
     REMOVED = 10
@@ -82,21 +85,24 @@ class ExitCode(IntEnum):
 
 
 class InvariantViolation(AssertionError):
-    """Raised when a bug leads to an impossible state. It is caught only to log it and end the process."""
+    """Raised when a bug leads to an impossible state. Catch it only to log the error and exit the process."""
 
 
 class ZetcdError(Exception):
-    """The base of all operating errors. Class attributes define the error, and ``detail`` describes one occurrence."""
+    """Base class for all operational errors.
 
-    #: The number that identifies the error on the wire, or 0 if it is not in the catalogue.
+    Class attributes define the error type, and ``detail`` describes the specific occurrence.
+    """
+
+    #: The number that identifies the error on the wire, or 0 if the error is not in the catalog.
     number: int = 0
     #: gRPC status code.
     code: Code = Code.UNKNOWN
-    #: etcd's exact description.
+    #: The error message. For etcd errors, it matches etcd's text exactly.
     text: str = "zetcd: unknown error"
     #: Whether and how a client may retry.
     retry: RetryClass = RetryClass.AMBIGUOUS
-    #: Whether every member that applies the same log gets this error at the same entry.
+    #: Whether all members that apply the same log produce this error for the same entry.
     is_deterministic: bool = False
     #: The exit code to use if this error terminates the process.
     exit_code: ExitCode = ExitCode.FAILED
@@ -111,7 +117,7 @@ class ZetcdError(Exception):
         is_deterministic: bool | None = None,
         exit_code: ExitCode | None = None,
     ) -> None:
-        """Register a subclass in the catalogue. Omitted attributes are inherited."""
+        """Register a subclass in the error catalog. Any attributes that are not specified are inherited."""
         super().__init_subclass__()
         cls.number = number
         cls.code = cls.code if code is None else code
@@ -122,9 +128,10 @@ class ZetcdError(Exception):
         )
         cls.exit_code = cls.exit_code if exit_code is None else exit_code
         if number:
-            assert number not in BY_NUMBER, f"error number {number} is used twice"
+            assert number not in BY_NUMBER, f"error number {number} is already registered"
             BY_NUMBER[number] = cls
-            # Two errors with different retry classes may share a text. A lookup by text finds the first.
+            # Two errors with different retry classes can have the same text. A lookup by text returns the one
+            # registered first.
             BY_TEXT.setdefault(cls.text, cls)
 
     def __init__(self, detail: str = "") -> None:
@@ -133,22 +140,22 @@ class ZetcdError(Exception):
         self.detail = detail
 
     def __str__(self) -> str:
-        """Return the text, followed by the detail if there is one."""
+        """Return the error message, followed by the detail if there is one."""
         return f"{self.text} ({self.detail})" if self.detail else self.text
 
 
-#: The catalogue by number.
+#: Maps error numbers to error classes.
 BY_NUMBER: Final[dict[int, type[ZetcdError]]] = {}
-#: The errors by their exact text, which is how etcd's clients identify them.
+#: Maps exact error messages to error classes. etcd clients identify errors by their message.
 BY_TEXT: Final[dict[str, type[ZetcdError]]] = {}
 
 
 def from_wire(number: int, code: int, text: str, retry: int, detail: str = "") -> ZetcdError:
     """Convert the fields of an `ErrorBody` to an error.
 
-    The error is looked up by number, and then by text. An unknown error (from a newer server) becomes a plain
-    `ZetcdError` with the given code, text and retry class. To be safe, an unknown code is read as UNKNOWN, and an
-    unknown retry class as AMBIGUOUS.
+    The error is looked up by number first, and then by text. An unrecognized error (from a newer server) becomes a
+    plain `ZetcdError` with the given code, text and retry class. As a precaution, an unrecognized code is treated as
+    UNKNOWN, and an unrecognized retry class as AMBIGUOUS.
     """
     known = BY_NUMBER.get(number) or BY_TEXT.get(text)
     error = ZetcdError(detail) if known is None else known(detail)
@@ -156,26 +163,28 @@ def from_wire(number: int, code: int, text: str, retry: int, detail: str = "") -
         error.number = number
         error.code = Code(code) if code in _CODES else Code.UNKNOWN
         error.text = text
-    # Prefer the server's retry class, because it knows whether this request was started.
+    # Prefer the retry class sent by the server, because the server knows whether it started processing the request.
     error.retry = RetryClass(retry) if retry in _RETRY_CLASSES else RetryClass.AMBIGUOUS
     return error
 
 
 def error_of(number: int, detail: str = "") -> ZetcdError:
-    """Return the error for a catalogue number, as carried by messages within a node."""
+    """Create an error from its catalog number, which is how errors are passed between a node's actors."""
     known = BY_NUMBER.get(number)
     return UnknownError(f"number {number}") if known is None else known(detail)
 
 
 def exit_code_of(error: BaseException) -> ExitCode:
-    """Return the exit code of a process that ends because of ``error``."""
+    """Return the exit code to use when ``error`` terminates the process."""
     return error.exit_code if isinstance(error, ZetcdError) else ExitCode.FAILED
 
 
 def require_asserts() -> None:
-    """Exit if assertions are disabled (``python -O``), because they protect the data."""
+    """Exit if assertions are disabled (``python -O``), because zetcd relies on them to protect data."""
     if not __debug__:
-        sys.stderr.write("zetcd: refusing to start under python -O: assertions guard the data\n")
+        sys.stderr.write(
+            "zetcd: refusing to start under python -O because assertions are required to protect the data\n"
+        )
         raise SystemExit(ExitCode.USAGE)
 
 
@@ -183,11 +192,11 @@ _CODES: Final = frozenset(Code)
 _RETRY_CLASSES: Final = frozenset(RetryClass)
 
 
-# --- what rows have in common, by gRPC code ----------------------------------------------------
+# --- base classes, by gRPC code ----------------------------------------------------------------
 
 
 class _Refused(ZetcdError, retry=RetryClass.NEVER, is_deterministic=True):
-    """The replicated state does not allow the request. Each subclass sets its own code."""
+    """Base class for errors raised when the replicated state forbids a request. Subclasses set their own code."""
 
 
 class _Invalid(
@@ -199,20 +208,20 @@ class _Invalid(
 class _Precondition(
     ZetcdError, code=Code.FAILED_PRECONDITION, retry=RetryClass.NEVER, is_deterministic=True
 ):
-    """The state does not allow the request."""
+    """The request is not allowed in the cluster's current state."""
 
 
 class _OutOfRange(
     ZetcdError, code=Code.OUT_OF_RANGE, retry=RetryClass.NEVER, is_deterministic=True
 ):
-    """A number in the request is outside the allowed range."""
+    """A numeric value in the request is out of range."""
 
 
 class _Unavailable(ZetcdError, code=Code.UNAVAILABLE, retry=RetryClass.AMBIGUOUS):
     """The cluster cannot serve the request at the moment."""
 
 
-# --- the catalogue: one row per line, the text says what it means --------------------------------
+# --- error catalog (one error per line, described by its text) -----------------------------------
 # fmt: off
 
 # The errors from etcd's rpctypes package.
@@ -294,7 +303,7 @@ class WaitedForLeader(ZetcdError, number=73, code=Code.DEADLINE_EXCEEDED, text="
 class PasswordTooLong(ZetcdError, number=74, text="bcrypt: password length exceeds 72 bytes", retry=RetryClass.NEVER): ...
 class TokensVerifyOnly(ZetcdError, number=75, text="auth: token signing attempted with verify-only key", retry=RetryClass.NEVER, is_deterministic=False): ...
 
-# The errors that only zetcd has.
+# Errors that are specific to zetcd.
 class UnknownError(ZetcdError, number=100, text="zetcd: unknown error"): ...
 class BadFrame(_Invalid, number=101, text="zetcd: malformed frame", is_deterministic=False): ...
 class UnknownMessage(_Invalid, number=102, text="zetcd: unknown message", is_deterministic=False): ...
@@ -341,16 +350,16 @@ class NotArchived(_Precondition, number=152, text="zetcd: the archive does not h
 
 
 class UnknownOutcome(_Unavailable, number=105, text="etcdserver: request timed out"):
-    """A mutation was proposed, and its outcome is unknown. etcd clients receive it as a `Timeout`."""
+    """Raised when a mutation was proposed but its outcome is unknown. etcd clients see this as a `Timeout`."""
 
 
 class InvalidArgument(_Invalid, number=110, text="zetcd: invalid argument"):
-    """A field has an invalid value. The message names the field, the value and the limit."""
+    """Raised when a field has an invalid value. The message includes the field, its value and the limit."""
 
     def __init__(
         self, detail: str = "", *, field: str = "", value: object = None, limit: str = ""
     ) -> None:
-        """Create the error from a ready-made message, or from a field, its value and the allowed values."""
+        """Create the error from either a complete message, or a field name, its value and the allowed values."""
         super().__init__(detail or (f"{field} is {value!r}, must be {limit}" if field else ""))
         self.field = field
         self.value = value
@@ -358,19 +367,19 @@ class InvalidArgument(_Invalid, number=110, text="zetcd: invalid argument"):
 
 
 class Problem(NamedTuple):
-    """One thing wrong with a configuration."""
+    """A single problem found in a configuration."""
 
-    #: The setting as it is written in the file, for example ``raft.inflight-bytes-max``.
+    #: The name of the setting as it appears in the configuration file, for example ``raft.inflight-bytes-max``.
     key: str
-    #: The value found, as text; empty if it is missing.
+    #: The configured value as a string, or an empty string if the setting is missing.
     value: str
-    #: The limit that the value violates, or another reason why it is invalid.
+    #: An explanation of why the value is invalid, such as the limit that it violates.
     why: str
-    #: How to fix it.
+    #: Advice on how to fix the problem.
     mend: str
 
     def __str__(self) -> str:
-        """Return the problem as one human-readable line."""
+        """Format the problem as a single human-readable line."""
         shown = f" = {self.value}" if self.value else ""
         return f"{self.key}{shown}: {self.why}; {self.mend}"
 
@@ -382,7 +391,7 @@ class ConfigError(
     is_deterministic=False,
     exit_code=ExitCode.CONFIG,
 ):
-    """Reports all problems of a configuration together."""
+    """Raised when a configuration is invalid. The error lists all of the problems at once."""
 
     def __init__(
         self, detail: str = "", *, problems: Sequence[Problem] = (), source: str = ""
@@ -392,7 +401,7 @@ class ConfigError(
         self.problems = tuple(problems)
 
     def __str__(self) -> str:
-        """Return a readable list, one line per problem."""
+        """Return a human-readable list with one problem per line."""
         where = f" ({self.detail})" if self.detail else ""
         count = len(self.problems)
         head = f"{self.text}{where}: {count} problem{'s' if count != 1 else ''}"

@@ -1,12 +1,12 @@
 """Runs one node by starting, monitoring, restarting and stopping its actors.
 
-The supervisor makes no decisions itself. `RestartPolicy` decides which actors to start and kill, `ShutdownPlan` the
-order in which they stop, and `RepairPolicy` what happens to damaged files. The supervisor instructs the spawner,
-sends the messages, and answers status requests.
+The supervisor delegates all decisions. `RestartPolicy` decides which actors to start and kill, `ShutdownPlan`
+determines the shutdown order, and `RepairPolicy` decides how to handle damaged files. The supervisor itself only issues
+commands to the spawner, sends messages and responds to status requests.
 
 Invariants
-    - Every requested process stays in the `ProcessTable` until its death is reported.
-    - The supervisor blocks only in poll.
+    - A process remains in the `ProcessTable` from the time it is requested until its exit is reported.
+    - The supervisor never blocks except in its poll call.
 """
 
 from __future__ import annotations
@@ -89,22 +89,23 @@ _Inbox = (
 #: Decodes the messages that the supervisor may receive.
 INBOX: Final = UnionDecoder(_Inbox)
 
-#: The maximum number of messages that are handled in one turn of the loop.
+#: The maximum number of messages to handle per event loop iteration.
 _MESSAGES_PER_TURN_MAX: Final = 1_024
-#: The longest sleep, which determines how quickly a silent actor is noticed.
+#: The maximum poll timeout, which determines how quickly an unresponsive actor is detected.
 _TURN_SECONDS_MAX: Final = 0.5
-#: The longest sleep while a repair job is working on files in the background.
+#: The maximum poll timeout while a background repair job is running.
 _JOB_POLL_SECONDS: Final = 0.02
-#: The longest period over which CPU percentages are measured.
+#: The maximum window over which CPU usage is measured.
 _SAMPLE_SECONDS: Final = 5.0
-#: Tools that stop a whole process group signal a node twice: once directly, and once through its parent.
+#: Repeated signals within this interval are ignored. When a tool signals an entire process group, the node receives the
+#: signal twice: once directly and once through its parent.
 _SIGNAL_ECHO_SECONDS: Final = 0.3
 #: How long to wait for a killed process to exit.
 _KILL_PATIENCE_SECONDS: Final = 1.0
 
 
 def actor_addresses(config: Config) -> tuple[Address, ...]:
-    """Return every actor of a node."""
+    """Return the addresses of all of a node's actors."""
     roles = (
         ActorRole.RAFT,
         ActorRole.WAL,
@@ -118,7 +119,7 @@ def actor_addresses(config: Config) -> tuple[Address, ...]:
 
 
 class Supervisor:
-    """The loop of the supervisor process."""
+    """The supervisor's main loop."""
 
     def __init__(  # noqa: PLR0913 - one argument per thing it is built from, all by name
         self,
@@ -132,17 +133,17 @@ class Supervisor:
         began: float,
         notify_socket: str = "",
     ) -> None:
-        """Build the node's supervisor; nothing is started before `run`.
+        """Initialize the supervisor. No actors are started until `run` is called.
 
         Args:
             config: the node's configuration.
             spawner: forks the actors.
             data: the locked data directory, which issues incarnation numbers.
             context: the ZeroMQ context for the mailbox and the control socket.
-            clock: monotonic time.
-            signals: descriptor of `stop_signals`.
-            began: when the process started, in seconds of ``clock``.
-            notify_socket: where a service manager listens, or empty if there is none.
+            clock: the monotonic clock.
+            signals: the file descriptor provided by `stop_signals`.
+            began: the process start time in seconds, according to ``clock``.
+            notify_socket: the service manager's notification socket, or an empty string if there is none.
         """
         now = clock.now()
         self._config = config
@@ -165,7 +166,7 @@ class Supervisor:
         self._repairs = Repairs(config)
         self._store_watch = StoreWatch(config)
         self._repairing = Repairing(None)
-        #: The cluster view that the current raft actor last reported.
+        #: The latest cluster view from the currently running raft actor.
         self._view: ClusterView | None = None
         self._names = PeerNames(self._send)
         monitoring = Monitoring(
@@ -178,9 +179,9 @@ class Supervisor:
         #: Whether the node has ever been ready.
         self._was_ready = False
         self._next_sample = now + _SAMPLE_SECONDS
-        #: The signal that asked this node to stop.
+        #: The signal that triggered the shutdown.
         self.stop_signal: signal.Signals | None = None
-        #: The shutdown plan; None until the node begins to stop.
+        #: The shutdown plan, or None until shutdown begins.
         self._plan: ShutdownPlan | None = None
         self._stop_began = 0.0
         self._is_over = False
@@ -227,10 +228,10 @@ class Supervisor:
         return mailbox
 
     def run(self) -> ExitCode:
-        """Run the node until it stops; return the exit code of the process.
+        """Run the node until it shuts down, and return the process exit code.
 
         Raises:
-            SpawnerGone: the spawner died, and all actors with it.
+            SpawnerGone: the spawner died, taking all actors with it.
             OSError: the next incarnation number could not be saved.
         """
         poller = self._poller
@@ -241,7 +242,8 @@ class Supervisor:
         try:
             while not self._is_over:
                 self.turn()
-                # Round up: waking a fraction of a millisecond early would spin until the timer is due.
+                # Round up, because waking a fraction of a millisecond early would cause a busy loop until the timer
+                # fires.
                 poller.poll(int(self._wait_seconds() * 1000 + 0.999))
             self._repairs.close()
         finally:
@@ -257,7 +259,7 @@ class Supervisor:
         for sender, incarnation, message in self._mailbox.receive(_MESSAGES_PER_TURN_MAX):
             process = self._processes.get(sender)
             if process is None or process.incarnation != incarnation:
-                # Ignore a late report from a dead process, because the files may have been replaced since.
+                # Ignore late reports from dead processes, because the files may have been replaced in the meantime.
                 continue
             self._parts.handle(sender, message, now)
         self._parts.advance(now)
@@ -285,7 +287,7 @@ class Supervisor:
             due = min(due, now + _JOB_POLL_SECONDS)
         return 0.0 if self._is_over else max(0.0, due - now)
 
-    # --- what arrives ---------------------------------------------------------------------------
+    # --- incoming events ------------------------------------------------------------------------
 
     def _take_signals(self, now: float) -> None:
         for number in arrived(self._signals):
@@ -338,7 +340,7 @@ class Supervisor:
 
     def _take_exit(self, pid: int, code: int, now: float) -> None:
         process = self._processes.exited(pid)
-        # Record the damage before the apply actor is restarted or told about this exit.
+        # Record any damage before the apply actor is restarted or notified of this exit.
         code = self._note_damage(process.address, pid, code)
         entry = self._entry_mark.read() if process.address == APPLY else 0
         self._policy.exited(process.address, code, now, entry)
@@ -360,7 +362,7 @@ class Supervisor:
             self._view = None
 
     def _note_damage(self, address: Address, pid: int, code: int) -> int:
-        """Record any file damage that an actor's exit indicates; return the exit code for the restart policy."""
+        """Record any file damage indicated by an actor's exit, and return the code to pass to the restart policy."""
         repairs = self._repairs
         if (damage := take_report(self._config, pid)) is not None:
             repairs.report(Found(damage))
@@ -372,7 +374,7 @@ class Supervisor:
             repairs.report(found)
         return code
 
-    # --- what is done ---------------------------------------------------------------------------
+    # --- actions --------------------------------------------------------------------------------
 
     def _has_lost_sockets(self) -> bool:
         directory = self._config.pipe_dir()
@@ -380,7 +382,7 @@ class Supervisor:
         return is_in_memory and not os.path.lexists(socket_path(directory, SUPERVISOR))
 
     def _restore_memory_directory(self) -> None:
-        """Restart all actors after their store and sockets were removed, for example by logind at logout."""
+        """Restart all actors after the store and sockets have been deleted, for example by logind on logout."""
         directory = self._config.memory_dir
         self._policy.hold(frozenset(ActorRole))
         if self._processes.all():
@@ -464,7 +466,7 @@ class Supervisor:
                     self._log.warning(
                         "killing an actor that did not stop",
                         killed=str(Address(*key)),
-                        reason=f"still runs {now - self._stop_began:.1f} s after the signal to stop",
+                        reason=f"still running {now - self._stop_began:.1f} s after the shutdown signal",
                     )
                 self._kill(key)
         if plan.is_done() or now >= self._give_up_at:

@@ -1,8 +1,8 @@
-"""The loop that every actor runs: poll, read a bounded batch of messages, decide, and perform the effects.
+"""The event loop shared by all actors: poll, read a bounded batch of messages, and act on them.
 
-This loop is what produces batching under load, and one fsync per batch. An exception that escapes it is logged and
-ends the process, and the supervisor decides what happens next. `zetcd.common.defects` keeps an exception that concerns
-only one client from getting this far.
+Under load, the event loop naturally groups messages into batches, with one fsync per batch. An uncaught exception is
+logged and terminates the process, and the supervisor decides what happens next. Exceptions that affect only one client
+are caught earlier, by `zetcd.common.defects`.
 """
 
 from __future__ import annotations
@@ -31,19 +31,20 @@ SNAPSHOT: Final = Address(ActorRole.SNAPSHOT)
 PASSWORD: Final = Address(ActorRole.PASSWORD)
 AUDIT: Final = Address(ActorRole.AUDIT)
 
-#: The roles that clients talk to.
+#: The actor roles that serve clients.
 GATEWAY_ROLES: Final = (ActorRole.GATEWAY, ActorRole.ETCD_GATEWAY)
 
-#: The interval between reports to the supervisor, which is also the longest time that an idle actor sleeps.
+#: The interval between reports to the supervisor. An idle actor never sleeps longer than this.
 REPORT_INTERVAL_SECONDS: Final = 0.5
-#: The maximum number of messages that one turn handles before it performs their effects.
+#: The maximum number of messages that an actor reads in one pass through its loop before carrying out the resulting
+#: work.
 MESSAGES_PER_TURN_MAX: Final = 256
-#: The retry interval for a full pipe. A timer is needed because poll waits only for input.
+#: How often to retry sending when a pipe is full. This requires a timer because poll only waits for input.
 _FLUSH_INTERVAL_SECONDS: Final = 0.005
 
 
 def gateway_addresses(config: Config) -> tuple[Address, ...]:
-    """Return every gateway of a node."""
+    """Return the addresses of all of a node's gateways."""
     processes = (config.gateway.native_processes, config.gateway.etcd_processes)
     return tuple(
         Address(role, instance)
@@ -55,9 +56,9 @@ def gateway_addresses(config: Config) -> tuple[Address, ...]:
 class Actor:
     """The base class of all actors.
 
-    A subclass sets `parts`, and overrides the methods that every request passes through.
+    Subclasses set `parts` and override the methods that are on the hot path for requests.
 
-    Invariant: no method blocks, except that `run` waits in poll.
+    Invariant: no method blocks, except for the poll call in `run`.
     """
 
     def __init__(self, mailbox: Mailbox, clock: Clock) -> None:
@@ -65,26 +66,26 @@ class Actor:
         self.clock = clock
         self.parts = Parts()
         self.messages_per_turn_max = MESSAGES_PER_TURN_MAX
-        #: Setting this to False ends the loop, and the process then exits with `exit_code`.
+        #: Set this to False to stop the event loop and make the process exit with `exit_code`.
         self.is_running = True
         self.exit_code = ExitCode.OK
-        #: Whether `Shutdown` has arrived. The actor then finishes the work that it has accepted, and accepts no more.
+        #: Whether `Shutdown` has been received. A draining actor finishes the work in progress but accepts no new work.
         self.is_draining = False
         self.is_ready = False
         self._next_report = 0.0
-        #: An unchanged report is not repeated until this many seconds have passed.
+        #: How long to wait before resending a report that has not changed, in seconds.
         self.quiet_seconds = 0.0
         self._reported: ActorReport | None = None
         self._quiet_until = 0.0
 
     def turn(self) -> None:
-        """Run one turn: read the inbox, decide, perform the effects, and report to the supervisor."""
+        """Run the loop once: process the inbox, carry out the resulting work, and report to the supervisor."""
         now = self.clock.now()
         self.receive(now)
         self.act(now)
 
     def receive(self, now: float) -> None:
-        """Handle the messages that the neighbouring actors have sent."""
+        """Handle incoming messages from other actors."""
         for sender, _, message in self.mailbox.receive(self.messages_per_turn_max):
             self.dispatch(sender, message, now)
 
@@ -99,7 +100,7 @@ class Actor:
             self.handle(sender, message, now)
 
     def act(self, now: float) -> None:
-        """Run the part of a turn that follows the input: decide, perform the effects, and report."""
+        """Perform the pending work, flush outgoing messages, and report to the supervisor if a report is due."""
         self.advance(now)
         self.mailbox.flush()
         if now >= self._next_report:
@@ -118,7 +119,7 @@ class Actor:
         self.mailbox.send(SUPERVISOR, damage)
 
     def become_ready(self) -> None:
-        """Report readiness at once instead of at the next interval."""
+        """Mark the actor as ready, and report this without waiting for the next report interval."""
         if not self.is_ready:
             self.is_ready = True
             self._next_report = 0.0
@@ -129,20 +130,20 @@ class Actor:
         self.stop()
 
     def stop(self) -> None:
-        """Notify the supervisor that this actor is stopping, and end the loop."""
+        """Notify the supervisor that this actor is stopping, and exit the event loop."""
         self.mailbox.send(SUPERVISOR, Drained())
         self.is_running = False
 
     def close(self) -> None:
-        """Release files and sockets; called once after the loop, even after a failure."""
+        """Close files and sockets. This is called once when the event loop exits, even after a failure."""
         self.parts.close()
 
     def state(self) -> ActorState | None:
-        """Return the typed state that the supervisor and external programs use for their decisions."""
+        """Return the actor's structured state, which the supervisor and external programs use to make decisions."""
         return None
 
     def facts(self) -> tuple[tuple[str, str], ...]:
-        """Return sorted keys and values for `zetcd status`. They are for display only."""
+        """Return sorted key-value pairs for `zetcd status`. They are for display only."""
         return self.parts.facts()
 
     def metrics(self) -> tuple[Figure, ...]:
@@ -150,34 +151,34 @@ class Actor:
         return self.parts.metrics()
 
     def neighbour_started(self, neighbour: Address) -> None:
-        """React to a restart of ``neighbour``, which has lost all earlier messages."""
+        """Handle a restart of ``neighbour``. All messages sent to it before the restart are lost."""
         self.parts.neighbour_started(neighbour)
 
     def handle(self, sender: Address, message: Message, now: float) -> None:
         self.parts.handle(sender, message, now)
 
     def advance(self, now: float) -> None:
-        """Collect the core's pending effects, and perform them in the documented order."""
+        """Collect the core's pending work, and carry it out in the documented order."""
         self.parts.advance(now)
 
     def wait_seconds(self, now: float) -> float:
-        """Return how long the loop may sleep if there is no input, which is the time until the next timer."""
+        """Return the time until the next timer fires, which is how long the loop may sleep if no input arrives."""
         return max(0.0, min(self._next_report, self.parts.wake_at()) - now)
 
     def run(self, sources: Sequence[Pollable]) -> None:
-        """Run turns until the actor stops. Exceptions are not caught."""
+        """Run the event loop until the actor stops. Exceptions propagate to the caller."""
         run(self, sources)
 
 
 def run(actor: Actor, sources: Sequence[Pollable]) -> None:
-    """Run the actor's loop until it stops. Exceptions are not caught."""
+    """Run the actor's event loop until the actor stops. Exceptions propagate to the caller."""
     waiter = Waiter(sources)
     while actor.is_running:
         wait_and_turn(actor, waiter)
 
 
 def wait_and_turn(actor: Actor, waiter: Waiter) -> None:
-    """Sleep until there is something to do, and do a turn."""
+    """Wait until there is work to do, then run the actor's loop once."""
     now = actor.clock.now()
     seconds = min(actor.wait_seconds(now), actor._next_report - now)
     if actor.mailbox.has_backlog():

@@ -1,11 +1,13 @@
 """Applies committed entries to the state machine, and sends the results to the waiting actors.
 
-This actor is the only writer of LMDB. It executes the committed entries that have arrived in one transaction. After the
-commit it sends, in this order, events to the watch actor, results to the gateways, the applied index to the raft actor,
-and responses to the actors that waited for an index. It must never wait for a disk, so LMDB does not sync.
+The apply actor is the only process that writes to LMDB. It applies the committed entries that it has received in a
+single transaction. After the commit, it sends events to the watch actor, then results to the gateways, then the applied
+index to the raft actor, and finally responses to any actors waiting for an index. LMDB runs with syncing disabled
+because this actor must never block on disk I/O.
 
-A long entry is executed in slices within its transaction. Between slices, the actor pauses (`_pause`) to report to the
-supervisor, answer the raft actor and renew leases. Every other message waits until the transaction has ended.
+A long-running entry is applied in slices within a single transaction. Between slices, the actor pauses (see `_pause`)
+to report to the supervisor, respond to the raft actor and renew leases. All other messages are deferred until the
+transaction finishes.
 """
 
 from __future__ import annotations
@@ -111,28 +113,28 @@ _Inbox = (
 #: The decoder for the messages that this actor can receive.
 INBOX: Final = UnionDecoder(_Inbox)
 
-#: The number of election timeouts for which a removed member keeps running. The other members may need its vote until
-#: they learn of the removal. It stops earlier if they confirm the removal.
+#: How long a removed member keeps running, in election timeouts. The other members may still need its vote until they
+#: learn that it has been removed. It stops sooner if they confirm the removal.
 _REMOVED_ELECTIONS: Final = 3
-#: The applied index is sent to the raft actor once it has advanced by this many entries. Each update costs that actor a
-#: turn, and an approximate value is enough for its limits of thousands of entries.
+#: The applied index is sent to the raft actor whenever it has advanced by this many entries. Each update wakes up the
+#: raft actor, which only needs an approximate value because its limits are in the thousands of entries.
 _APPLIED_ENTRIES_MAX: Final = 64
-#: The delay after which a smaller advance of the applied index is sent.
+#: How long to wait before sending the applied index if it has advanced by only a few entries.
 _APPLIED_INTERVAL_SECONDS: Final = 0.02
-#: The maximum number of messages that are deferred during a long entry. Further messages stay in the inbox.
+#: The maximum number of messages to defer during a long-running entry. Any further messages remain in the inbox.
 _DEFERRED_MAX: Final = 16_384
-#: The raft actor's messages that can be handled during a pause, because they do not touch the store.
+#: Messages from the raft actor that can be handled while a transaction is paused, because they do not touch the store.
 _TAKEN_IN_PAUSE: Final = (StorageApply, LivenessQuery, LeaderQuery, LeaderInfo)
-#: The pause between measurements of the store's size, as a multiple of the last one's CPU time. A measurement walks the
-#: list of free pages, which can delay a batch by several milliseconds after a long copy.
+#: The delay between store size measurements, as a multiple of the CPU time that the previous measurement took.
+#: Measuring walks the free page list, which can delay a batch by several milliseconds after a long-running copy.
 _SIZE_PAUSE: Final = 500
-#: The maximum age of the store size measurement that is reported to users and used for the health verdict.
+#: The maximum age of the cached store size, which is reported to users and used in the health verdict.
 _SIZE_SECONDS_MAX: Final = 5.0
 _OS_FILES: Final = OSFileSystem()
 
 
 def neighbours(config: Config, _instance: int) -> tuple[Address, ...]:
-    """Return the actors that the apply actor talks to."""
+    """Return the actors that the apply actor communicates with."""
     return (SUPERVISOR, RAFT, WATCH, SNAPSHOT, *gateway_addresses(config))
 
 
@@ -142,7 +144,8 @@ def build(setting: ActorSetting) -> tuple[Actor, Sequence[Pollable]]:
     keys = read_keys(config.encryption_key_file, is_required=config.encryption_required)
     shortfall = Shortfall()
     opened = open_store(config, keys, shortfall)
-    # The snapshot actor normally removes old files, but one that may hold unencrypted data is removed at once.
+    # Old store files are normally deleted by the snapshot actor, but a file that might contain unencrypted data is
+    # deleted immediately.
     removes_old = bool(config.encryption_key_file)
     backend = DefragmentableStore(
         opened,
@@ -156,8 +159,8 @@ def build(setting: ActorSetting) -> tuple[Actor, Sequence[Pollable]]:
     if applier.is_removed:
         backend.close()
         raise MemberRemoved(
-            f"its data directory {config.data_dir} cannot be used again. To re-join: zetcdctl member add, "
-            f"then start with an empty data directory"
+            f"its data directory {config.data_dir} cannot be reused. To rejoin the cluster, run zetcdctl member "
+            "add, then start the member with an empty data directory"
         )
     structlog.get_logger().info("store ready", applied=applier.state.consistent_index)
     actor = ApplyActor(setting, backend, applier, keys=keys)
@@ -172,7 +175,8 @@ def open_applier(config: Config, backend: Backend) -> Applier:
         check_newest(transaction)
     lessor = Lessor(
         LessorOptions(
-            # The gateways enforce the minimum TTL, because applying must not depend on a member's settings.
+            # The minimum TTL is enforced by the gateways, because the result of applying an entry must not depend on a
+            # member's settings.
             ttl_seconds_min=1,
             checkpoint_interval_seconds=config.apply.lease_checkpoint_interval,
             expirations_per_second_max=config.apply.lease_revokes_per_second_max,
@@ -185,7 +189,7 @@ def open_applier(config: Config, backend: Backend) -> Applier:
 
 
 class ApplyActor(Actor):
-    """Drives one `Applier` and the lessor of the node."""
+    """Drives the node's `Applier` and lessor."""
 
     def __init__(
         self,
@@ -196,7 +200,7 @@ class ApplyActor(Actor):
         *,
         keys: EncryptionKeys | None = None,
     ) -> None:
-        """Take ownership of an open store, which is kept in ``files`` and decrypted with ``keys``."""
+        """Take ownership of an open store. ``files`` is its file system, and ``keys`` are its encryption keys."""
         super().__init__(setting.mailbox, setting.clock)
         config = setting.config
         self._config = config
@@ -219,11 +223,11 @@ class ApplyActor(Actor):
             config, self.mailbox, applier, backend=backend, proposer=proposer, duties=self._duties
         )
         self._context = setting.context
-        #: When the process will exit, if this member has been removed.
+        #: The time at which the process will exit if this member has been removed.
         self._removed_end = float("inf")
         #: The applied index that was last sent to the raft actor.
         self._told_index: Index = 0
-        #: When the applied index is next due to be sent.
+        #: The time at which the applied index should next be sent to the raft actor.
         self._next_tell = 0.0
         self._metrics = ApplyMetrics()
         self._upkeep = StoreUpkeep(
@@ -241,7 +245,7 @@ class ApplyActor(Actor):
             keys,
             config.request_timeout_seconds(),
         )
-        #: Messages that arrived during a long entry, and are deferred until its transaction ends.
+        #: Messages that arrived during a long-running entry and are deferred until its transaction finishes.
         self._deferred: list[tuple[Address, Message]] = []
         self._defers_raft = False
         self._alarm_log = AlarmLog(config, backend, applier.alarms.listed())
@@ -269,7 +273,7 @@ class ApplyActor(Actor):
             self._upkeep.as_part(),
         )
 
-    # --- the loop ---------------------------------------------------------------------------------
+    # --- event loop -------------------------------------------------------------------------------
 
     def run(self, sources: Sequence[Pollable]) -> None:
         """Run until the actor stops, and also poll the standby's local socket once it is open."""
@@ -281,11 +285,11 @@ class ApplyActor(Actor):
             super().run([*sources, self._standby])
 
     def neighbour_started(self, neighbour: Address) -> None:
-        """Send the store's position to a neighbour that has just started, so that it can resynchronize."""
+        """Send the store's current state to an actor that has just started, so that it can resynchronize."""
         self.parts.neighbour_started(neighbour)
         state = self._applier.state
         if neighbour == RAFT:
-            # A restarted raft actor resends all entries that the store lacks.
+            # After a restart, the raft actor resends all entries that have not been applied to the store.
             self._entries.clear()
             self.mailbox.send(
                 RAFT,
@@ -299,7 +303,7 @@ class ApplyActor(Actor):
             )
             self._told_index = state.consistent_index
         elif neighbour == SUPERVISOR:
-            # The supervisor could not report readers that died while this process was starting.
+            # The supervisor had no way to notify this process of readers that died while it was starting up.
             self._backend.reader_check()
             for damage in self.shortfall.damaged:
                 self.report_damage(damage)
@@ -307,7 +311,7 @@ class ApplyActor(Actor):
             self.mailbox.send(neighbour, self._members.table())
 
     def handle(self, sender: Address, message: Message, now: float) -> None:
-        """Queue committed entries, and leave all other messages to the parts."""
+        """Queue committed entries, and delegate all other messages to the actor's parts."""
         if type(message) is StorageApply:
             self._entries.extend(message.entries)
             self._committed = message.committed
@@ -315,14 +319,14 @@ class ApplyActor(Actor):
             self.parts.handle(sender, message, now)
 
     def advance(self, now: float) -> None:
-        """Apply the committed entries, answer the waiting actors, and run the work that is due."""
+        """Apply committed entries, respond to waiting actors, and run any scheduled work that is due."""
         if not self.is_running:
-            # The store is marked as clean, so it must not be modified again.
+            # The store has been marked as clean, so it must not be modified again.
             return
         if self._entries and not self._background.holds_writers_back:
             now = self._apply(now)
             if self.is_draining or self.exit_code is not ExitCode.OK:
-                # A message that came during the transaction has ended the actor.
+                # The actor was stopped by a message that arrived during the transaction.
                 return
         if self._answers.waits:
             self._answers.answer_waits()
@@ -339,7 +343,7 @@ class ApplyActor(Actor):
                 self._members.send_table()
 
     def wait_seconds(self, now: float) -> float:
-        """Return the seconds until the next timer, or 0 if entries are waiting."""
+        """Return the number of seconds until the next timer fires, or 0 if there are entries to apply."""
         if self._entries:
             return 0.0
         due = min(self.parts.wake_at(), self._removed_end)
@@ -348,24 +352,26 @@ class ApplyActor(Actor):
         return max(0.0, due - now)
 
     def _may_serve(self) -> bool:
-        """Return whether the store has caught up with the log, and this member's name has been published."""
+        """Return whether the store has caught up with the log and this member has published its name."""
         is_current = self._applier.state.consistent_index >= self._committed
         return self._duties.info.leader != 0 and is_current and self._members.publication.is_done
 
     def _end_removed(self, now: float) -> None:
-        """Stop this member after its removal, once the other members have had time to learn of it."""
+        """Shut down after being removed from the cluster, once the other members have had time to find out."""
         if self._removed_end == float("inf"):
-            structlog.get_logger().error(MemberRemoved.text, reason="its log contains the removal")
+            structlog.get_logger().error(
+                MemberRemoved.text, reason="the removal is recorded in this member's log"
+            )
             self._removed_end = now + _REMOVED_ELECTIONS * self._config.election_timeout / 1000
         elif now >= self._removed_end:
             self.exit_code = ExitCode.REMOVED
             self.is_running = False
 
     def _load(self, snapshot: SnapshotMetadata) -> None:
-        """Restart from the checkpoint at ``snapshot``, which has just been fetched.
+        """Restart from the newly fetched checkpoint that ``snapshot`` identifies.
 
-        This ends the process. Its successor rebuilds the store as it would after an operating system crash, and the
-        other actors treat the result as a new store.
+        The current process exits. The new process rebuilds the store just as it would after an operating system crash,
+        and the other actors treat the result as a new store.
         """
         applied = self._applier.state.consistent_index
         if not self.is_running or snapshot.index <= applied:
@@ -378,26 +384,26 @@ class ApplyActor(Actor):
         self._end_for_restart()
 
     def _note_dead_reader(self) -> None:
-        """Free the pages that a dead reader held. If the reader crashed on damaged data, rebuild the store."""
+        """Free the pages pinned by a dead reader, or rebuild the store if the reader crashed on damaged data."""
         if lmdb_trust.is_distrusted(home_of(self._config), self._files):
             self._end_for_restart()
         else:
             self._backend.reader_check()
 
     def _end_for_restart(self) -> None:
-        """End the process; its successor rebuilds the store."""
+        """Exit so that the store is rebuilt when the actor restarts."""
         self._entries.clear()
         self.exit_code = ExitCode.RESTORE
         self.is_running = False
 
-    # --- entries ------------------------------------------------------------------------------------
+    # --- applying entries ---------------------------------------------------------------------------
 
     def _apply(self, now: float) -> float:
         """Execute one transaction, handle the messages deferred during it, and return the current time."""
         try:
             self._execute(now)
         except Interrupted:
-            # The applier is ahead of the store now, and must execute nothing more.
+            # The applier's state is now ahead of the store, so it must not apply any more entries.
             self._entries.clear()
             self._deferred = [each for each in self._deferred if type(each[1]) is Shutdown]
         except Exception as error:
@@ -415,10 +421,10 @@ class ApplyActor(Actor):
         return now
 
     def _pause(self) -> float:
-        """Do the urgent work between two slices of a long entry, and return the current time.
+        """Handle urgent work between slices of a long-running entry, and return the current time.
 
         Raises:
-            Interrupted: the member is stopping.
+            Interrupted: the member is shutting down.
         """
         now = self.clock.now()
         if self._long.paused(now):
@@ -446,7 +452,7 @@ class ApplyActor(Actor):
                 self._defers_raft = True
 
     def _execute(self, now: float) -> None:
-        """Execute a bounded number of entries as one transaction, then notify the other actors."""
+        """Apply a bounded number of entries in a single transaction, then notify the other actors."""
         entries: list[LogEntry] = []
         size, size_max = 0, self._config.raft.apply_bytes_max
         while self._entries and len(entries) < self._config.apply.batch_entries_max:
@@ -471,7 +477,7 @@ class ApplyActor(Actor):
         if seconds > expected:
             say_slow_apply(wanted, output, seconds, expected)
         if self._long.is_large and not self.is_draining:
-            # Free the memory before a large response is copied for its gateway.
+            # Free the memory first, because sending a large response to the gateway makes a copy of it.
             self._backend.release_memory()
         self._background.did_batch(output.counts, size)
         if output.has_new_role:
@@ -487,14 +493,14 @@ class ApplyActor(Actor):
             self._tell_applied(now)
 
     def _tell_applied(self, now: float) -> None:
-        """Send the applied index to the raft actor, which needs only occasional updates for its limits."""
+        """Send the applied index to the raft actor, which only needs occasional updates to enforce its limits."""
         self._next_tell = now + _APPLIED_INTERVAL_SECONDS
         applied = self._applier.state.consistent_index
         if applied != self._told_index and self.mailbox.send(RAFT, Applied(applied)):
             self._told_index = applied
 
     def _note(self, output: ApplyOutput) -> None:
-        """Log changes to alarms and users, and notify the other actors of new members and permissions."""
+        """Log alarm and user changes, and notify the other actors of membership and permission changes."""
         self._alarm_log.note(self._applier.alarms.listed())
         if output.has_new_members:
             self._members.changed(is_caught_up=self.is_ready)
@@ -505,13 +511,13 @@ class ApplyActor(Actor):
             say_auth_changes(output.auth_changes)
             self._answers.tell_gateways(AuthChanged(self._applier.permissions.revision))
 
-    # --- end ----------------------------------------------------------------------------------------
+    # --- shutdown -----------------------------------------------------------------------------------
 
     def shut_down(self, request: Shutdown, now: float) -> None:
-        """Apply the queued entries, mark the store as clean so that the next start can trust it, and stop."""
+        """Apply the queued entries, mark the store as clean so that it is trusted at the next startup, and stop."""
         self.is_draining = True
         if not self.is_running:
-            # The actor is already exiting, in order to restart from a checkpoint.
+            # The actor is already exiting so that it can restart from a checkpoint.
             return
         while self._entries:
             self._apply(now)
@@ -519,7 +525,8 @@ class ApplyActor(Actor):
         try:
             self._backend.sync()
         except lmdb.Error:
-            # The kernel may have marked the lost pages as clean, so the next sync would falsely succeed.
+            # The kernel may have marked the unwritten pages as clean, in which case the next sync would wrongly report
+            # success.
             lmdb_trust.distrust(directory, self._files)
             raise
         lmdb_trust.mark_clean(directory, self._files)
@@ -561,7 +568,7 @@ class ApplyActor(Actor):
         )
 
     def facts(self) -> tuple[tuple[str, str], ...]:
-        """Return the cursors and sizes of the store."""
+        """Return the store's current indexes, revisions and sizes."""
         state, size = self._applier.state, self._size
         return facts_of(
             self.state(),

@@ -1,6 +1,7 @@
-"""Writes the audit log in a separate process, so that no other actor waits for its disk.
+"""Writes the audit log from a separate process, so that a slow audit disk does not block other actors.
 
-Lines that cannot be written are dropped and counted. With ``audit.required``, the gateway keeps them and resends them.
+Lines that cannot be written are dropped and counted. If ``audit.required`` is set, the gateway retains and resends them
+instead.
 """
 
 from __future__ import annotations
@@ -29,12 +30,12 @@ INBOX: Final = UnionDecoder(_Inbox)
 
 
 def neighbours(config: Config, _instance: int) -> tuple[Address, ...]:
-    """Return the gateways, which send audit lines, and the supervisor."""
+    """Return the addresses of the supervisor and of the gateways that send audit lines."""
     return (SUPERVISOR, *gateway_addresses(config))
 
 
 class AuditActor(Actor):
-    """Writes the batches of all gateways, in the order in which they come."""
+    """Writes batches of audit lines from all gateways in the order in which they arrive."""
 
     def __init__(
         self, mailbox: Mailbox, clock: Clock, file: RotatingFile, *, is_required: bool = False
@@ -46,11 +47,11 @@ class AuditActor(Actor):
         self._is_failing = False
         self._written_count = 0
         self._lost_count = 0
-        #: The number of lines that were lost since the last successful write.
+        #: The number of lines lost since the last successful write.
         self._lost_now = 0
 
     def handle(self, sender: Address, message: Message, now: float) -> None:
-        """Write a batch, and ask for the next one."""
+        """Write a batch of audit lines, and request the next one."""
         if isinstance(message, AuditLines):
             self._write(message)
             self.mailbox.send(sender, AuditWritten(has_failed=self._is_failing))
@@ -72,13 +73,13 @@ class AuditActor(Actor):
             self._is_failing, self._lost_now = False, 0
 
     def advance(self, now: float) -> None:
-        """Check at startup that the file is writable. Batches are written as they arrive, by `handle`."""
+        """Check at startup that the file is writable. Batches are written by `handle` as they arrive."""
         if not self.is_ready:
             self._write(AuditLines(0, b""))
         self.become_ready()
 
     def report(self, now: float) -> None:
-        """Report to the supervisor, and close the file if it was rotated away."""
+        """Report to the supervisor, and close the audit log file if it has been rotated."""
         self._file.follow()
         super().report(now)
 
@@ -86,7 +87,7 @@ class AuditActor(Actor):
         return (("lost", str(self._lost_count)), ("written", str(self._written_count)))
 
     def metrics(self) -> tuple[Figure, ...]:
-        """Return the numbers of written and lost lines."""
+        """Return the number of audit lines written and the number lost."""
         return (
             sample("zetcd_audit_lines_total", self._written_count, "written"),
             sample("zetcd_audit_lines_total", self._lost_count, "lost"),

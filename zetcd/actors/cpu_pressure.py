@@ -1,7 +1,7 @@
 """Measures CPU pressure, and calculates how much to throttle background work.
 
-If this thread has to wait for a core, then it is competing with the threads that serve clients. Background work
-therefore pauses between slices under CPU pressure, and runs at full speed when a core is free.
+A thread that has to wait for a CPU core is competing with the threads that serve clients. Background work therefore
+pauses between slices under CPU pressure, and runs at full speed when a core is free.
 """
 
 from __future__ import annotations
@@ -10,16 +10,16 @@ from typing import Final
 
 from zetcd.runtime.clock import Clock
 
-#: The longest pause, as a multiple of a slice's duration. Background work never stops altogether.
+#: The maximum pause, as a multiple of a slice's duration. The cap ensures that background work never stops completely.
 PAUSE_MAX: Final = 39.0
-#: The ratio of waiting time to CPU time at which a thread gets the longest pause.
+#: The pause reaches its maximum when the time spent waiting for a CPU is this fraction of the time spent running.
 _FULL_PRESSURE_SHARE: Final = 0.4
-#: The seconds of work between two measurements of the waiting time.
+#: How often to measure the CPU wait time, in seconds of CPU time used.
 _CHECK_SECONDS: Final = 0.01
 
 
 class CpuPressure:
-    """Tracks how long this thread has recently waited for a CPU core."""
+    """Tracks how much time this thread has recently spent waiting for a CPU core."""
 
     def __init__(self, clock: Clock) -> None:
         self._clock = clock
@@ -28,7 +28,7 @@ class CpuPressure:
         self._pause_ratio = 0.0
 
     def pause_ratio(self) -> float:
-        """Return the seconds to pause for each second of work."""
+        """Return the number of seconds to pause per second of work."""
         worked = self._clock.worked()
         if worked >= self._worked + _CHECK_SECONDS:
             waited = max(self._waited, self._clock.waited())

@@ -1,4 +1,4 @@
-"""Logs the exceptions that an actor survives, and identifies those that must end it."""
+"""Logs the exceptions that an actor can recover from, and identifies those that are fatal."""
 
 from __future__ import annotations
 
@@ -10,7 +10,7 @@ import structlog
 
 from zetcd.common.defects import Defects
 
-#: The text of an exception may quote what a client has sent.
+#: Exception messages are truncated to this length because they may include client input.
 _TEXT_CHARACTERS_MAX: Final = 200
 
 
@@ -29,5 +29,8 @@ def _report(what: str, error: Exception) -> None:
 
 
 def _concerns_the_store(error: Exception) -> bool:
-    """Whether an error requires reopening or rebuilding the store. A bad key size affects only its request."""
+    """Return whether an error requires reopening or rebuilding the store.
+
+    An invalid key size affects only the request that caused it.
+    """
     return isinstance(error, lmdb.Error) and not isinstance(error, lmdb.BadValsizeError)

@@ -1,14 +1,15 @@
-"""Keeps the log's format in step with the cluster's version, and carries out downgrades; part of the wal actor.
+"""Keeps the log format consistent with the cluster's version, and performs downgrades in the wal actor.
 
-The previous release cannot read the log up to the entry that began the downgrade. These steps remove that part:
+The previous release cannot read any log entries up to and including the one that started the downgrade. These entries
+are removed as follows:
 
-1. The log continues in a new segment, in the previous release's format.
-2. Once the store is converted (`zetcd.actors.apply.store_conversion`), the snapshot actor makes a checkpoint that
-   covers all earlier segments, and removes older checkpoints.
-3. The earlier segments are released, after any archive has received their entries.
+1. The log switches to a new segment that uses the previous release's format.
+2. Once the store has been converted (see `zetcd.actors.apply.store_conversion`), the snapshot actor creates a
+   checkpoint that covers all earlier segments, and deletes older checkpoints.
+3. The earlier segments are released. If there is an archive, their entries must be archived first.
 4. The archiver writes a base backup.
 
-The next step is always derived from the files, so a downgrade resumes after a restart.
+The next step is always determined from the files on disk, so a downgrade resumes after a restart.
 """
 
 from __future__ import annotations
@@ -22,7 +23,7 @@ from zetcd.runtime.files.log_storage import LogStorage
 
 
 class LogFormat:
-    """Upgrades and downgrades the format of one log."""
+    """Upgrades and downgrades the log's format."""
 
     def __init__(self, storage: LogStorage, releaser: LogReleaser) -> None:
         """Leave the log unchanged until the raft actor reports the cluster's version."""
@@ -34,7 +35,7 @@ class LogFormat:
 
     @property
     def downgrade_index(self) -> Index:
-        """The last entry that the previous release cannot read, or 0 if there is no downgrade."""
+        """The index of the last entry that the previous release cannot read, or 0 if not downgrading."""
         return self._version.index if self._version.is_downgrade else 0
 
     def follow(self, version: ClusterVersion) -> None:
@@ -46,13 +47,13 @@ class LogFormat:
             self._storage.upgrade()
 
     def step(self) -> DowngradeProgress | None:
-        """Perform the log's next downgrade step, and return the progress. Call this between batches."""
+        """Perform the next step in downgrading the log, and return the progress. Call this between batches."""
         index = self.downgrade_index
         return DowngradeProgress(index, self._advance(index)) if index else None
 
     def _advance(self, index: Index) -> str:
         storage, releaser = self._storage, self._releaser
-        # The apply actor may be ahead of this log.
+        # The apply actor may be ahead of the on-disk log.
         if storage.snapshot.index < index and storage.term_of(index) != self._version.term:
             return "its log to catch up"
         unreadable = storage.downgrade(index)

@@ -1,11 +1,11 @@
-"""The gateway process of the etcd API, which connects `EtcdGateway` to its sockets.
+"""The gateway process for the etcd API. It connects `EtcdGateway` to its sockets.
 
-The gRPC server accepts all connections on the client port. If a connection's first bytes are HTTP/1.1, its socket is
-handed to the HTTP server. Both servers run within the actor's turns.
+The gRPC server accepts all connections on the client port. If a connection starts with an HTTP/1.1 request, its socket
+is handed over to the HTTP server. Both servers run on the actor's event loop.
 
-Like the peer-tls actor, this actor runs on an event loop, because asyncio's transports handle thousands of connections
-more cheaply than our own poll loop would. A turn runs whenever there is input. It handles the other actors' messages
-and the clients' calls, and then sends the core's output.
+Like the peer-tls actor, this actor runs on asyncio, whose transports handle thousands of connections more efficiently
+than our own poll loop would. Whenever input arrives, the actor handles client calls and messages from other actors, and
+then sends the core's output.
 
     sockets ─► servers ─ calls ─► take_calls ─┐
                                               ├─► turn: inbox, core, mailbox ─► servers ─► sockets
@@ -48,25 +48,26 @@ from zetcd.runtime.pass_through import PassThrough
 from zetcd.runtime.sockets.inlet import Pollable
 from zetcd.runtime.tls.certificate_files import certificate_metrics
 
-#: How long connections may take to close after the gateway has announced its shutdown.
+#: How long to wait for connections to close after the gateway announces that it is shutting down.
 _FAREWELL_SECONDS: Final = 0.05
-#: How long connections stay open after the cluster's role has changed.
+#: How long to keep connections open after the cluster's role changes.
 _SEND_AWAY_SECONDS: Final = 0.25
 _NO_STANDBY: Final = (
-    "standby.pass-to is set, but this cluster was never a standby; remove the setting"
+    "standby.pass-to is set, but this cluster has never been a standby; remove the setting"
 )
-#: gRPC's default for the minimum interval between a client's pings.
+#: gRPC's default minimum interval between client pings.
 _PING_INTERVAL_MIN: Final = 300.0
-#: The maximum number of bytes parsed per HTTP connection in one turn. JSON is slower to parse than protobuf.
+#: The maximum number of bytes to parse per HTTP connection in one event loop iteration. JSON is slower to parse than
+#: protobuf.
 _HTTP_READ_BYTES_MAX: Final = 16 * 1024
-#: The number of commas and braces in the JSON of one compare and two operations, with all fields set.
+#: The number of commas and braces needed to encode one comparison and two operations as JSON, with all fields set.
 _JSON_VALUES_PER_OP: Final = 40
-#: Interval at which a full pipe to another actor is retried.
+#: How often to retry sending when the pipe to another actor is full.
 _FLUSH_INTERVAL_SECONDS: Final = 0.005
 
 
 class EtcdGatewayActor(GatewayActor[EtcdGateway]):
-    """One gateway of the etcd API."""
+    """A gateway that serves the etcd API."""
 
     def __init__(self, setting: ActorSetting, core: EtcdGateway, listeners: Listeners) -> None:
         super().__init__(setting, core, lambda token: self._server.remote_of(connection_of(token)))
@@ -80,12 +81,14 @@ class EtcdGatewayActor(GatewayActor[EtcdGateway]):
         #: The task that opens the client listeners; created once this member has published its name.
         self._opening: asyncio.Task[None] | None = None
         self._timer: asyncio.Handle | None = None
-        #: When the timer is due. uvloop does not report this for a timer that is due immediately.
+        #: The timer's deadline. It is tracked here because uvloop does not expose it for a timer that is due
+        #: immediately.
         self._timer_at = float("inf")
         self._is_turn_due = False
         self._accepting = Accepting(self._suspend)
         self._is_suspended = False
-        #: The proxy for ``standby.pass-to``. It exists only while clients are admitted but not yet served locally.
+        #: The proxy for ``standby.pass-to``. It exists only while this member is accepting clients but not yet serving
+        #: them locally.
         self._pass_through: PassThrough | None = None
         #: Whether the store has caught up to a read index at least once since this process started.
         self._is_current = False
@@ -100,7 +103,7 @@ class EtcdGatewayActor(GatewayActor[EtcdGateway]):
         return "grpc", self._server.remote_of(connection_of(token))
 
     def listener_problem(self) -> str:
-        # A store that is being repaired lacks the role record, and must not be mistaken for a primary's.
+        # A store that is being repaired has no role record, so do not mistake it for the store of a primary cluster.
         is_primary = self._is_current and not self._core.standing.record.is_standby
         if self._pass_through is not None and is_primary:
             return _NO_STANDBY
@@ -113,21 +116,24 @@ class EtcdGatewayActor(GatewayActor[EtcdGateway]):
         )
 
     def facts(self) -> tuple[tuple[str, str], ...]:
-        """Add the number of passed-through connections, while pass-through is active."""
+        """Return the status fields, including the number of proxied connections if pass-through is active."""
         passing = self._pass_through
         if passing is None or not passing.is_passing:
             return super().facts()
         return tuple(sorted((*super().facts(), ("passed", str(len(passing.connections))))))
 
     def metrics(self) -> tuple[Figure, ...]:
-        """Add the certificate metrics. Only one gateway reports them, because equally named metrics are summed."""
+        """Return the gateway's metrics, including the certificate metrics.
+
+        Only one gateway reports certificate metrics, because metrics with the same name are summed.
+        """
         certificates = () if self.mailbox.address.instance else self._listening.certificates
         return (*super().metrics(), *certificate_metrics(certificates))
 
-    # --- the loop ---------------------------------------------------------------------------------
+    # --- event loop -------------------------------------------------------------------------------
 
     def run(self, sources: Sequence[Pollable]) -> None:
-        """Serve until the actor stops. Exceptions are not caught."""
+        """Serve clients until the actor stops. Exceptions propagate to the caller."""
         run_on_event_loop(self._serve, sources)
 
     async def _serve(self, descriptor: int) -> None:
@@ -135,7 +141,7 @@ class EtcdGatewayActor(GatewayActor[EtcdGateway]):
         loop.set_exception_handler(self._on_loop_failure)
         self._ended = loop.create_future()
         await self._listen(loop)
-        # ZeroMQ's descriptor is edge-triggered, so each turn reads until nothing is left.
+        # ZeroMQ's file descriptor is edge-triggered, so the inbox has to be drained on every wakeup.
         loop.add_reader(descriptor, self.take_turn)
         try:
             self.take_turn()
@@ -194,13 +200,13 @@ class EtcdGatewayActor(GatewayActor[EtcdGateway]):
         self._listeners.close()
 
     def _listening_ended(self, task: asyncio.Task[None]) -> None:
-        """Treat a failure of the listening task like any other defect."""
+        """Treat a failure in the listener task like any other unexpected error."""
         failure = None if task.cancelled() else task.exception()
         if failure is not None and not self._ended.done():
             self._ended.set_exception(failure)
 
     def admit_clients(self) -> None:
-        """Start opening the client listeners, which completes after this turn."""
+        """Start a task that opens the client listeners after the current event loop iteration."""
         if self.is_draining:
             return
         self._opening = self._loop.create_task(self._admit_clients())
@@ -228,7 +234,7 @@ class EtcdGatewayActor(GatewayActor[EtcdGateway]):
         self.follow_role()
 
     def follow_role(self) -> None:
-        """Depending on the cluster's role, proxy clients to the source cluster, hold them, or serve them."""
+        """Proxy clients to the source cluster, make them wait, or serve them, depending on the cluster's role."""
         if self._pass_through is None:
             return
         clients = clients_of(self._core.standing.record, is_current=self._is_current)
@@ -242,7 +248,7 @@ class EtcdGatewayActor(GatewayActor[EtcdGateway]):
             self._opening.add_done_callback(self._listening_ended)
 
     def send_clients_away(self) -> None:
-        """End streams immediately, and close connections once their pending responses are sent."""
+        """Terminate streams immediately, and close connections once their pending responses have been sent."""
         super().send_clients_away()
         if self._core.service.standing.record.is_standby:
             self._core.note_demotion(self.clock.now())
@@ -250,7 +256,7 @@ class EtcdGatewayActor(GatewayActor[EtcdGateway]):
             self._loop.call_later(_SEND_AWAY_SECONDS, connection.abort)
 
     def _on_loop_failure(self, loop: asyncio.AbstractEventLoop, context: dict[str, Any]) -> None:
-        """End the process after an unexpected error, unless the error affects only one connection."""
+        """Exit the process after an unexpected error, unless the error affects only one connection."""
         failure = context.get("exception")
         if isinstance(failure, OSError) or self._ended.done():
             return
@@ -262,23 +268,24 @@ class EtcdGatewayActor(GatewayActor[EtcdGateway]):
         self._ended.set_exception(failure or InvariantViolation(str(context.get("message"))))
 
     def take_calls(self, events: Sequence[HttpEvent]) -> None:
-        """Pass the clients' calls to the core, and act on its output."""
+        """Pass client calls to the core, and process its output."""
         now, core = self.clock.now(), self._core
         core.step_calls(events, now)
         if self._is_suspended:
             return
         wake_at = core.wake_at()
         if wake_at > now and not core.has_messages and not self.is_draining:
-            # The calls wait for a round that is in progress, so a turn would do nothing.
+            # The calls are waiting for an in-flight round to complete, so there is nothing else to do yet.
             self._flush()
             self._wake_in(min(wake_at, self._next_report) - now)
         else:
-            # Skip the inbox: polling it costs two system calls, and its descriptor signals new messages.
+            # Do not check the inbox. Polling it costs two system calls, and its file descriptor will signal any new
+            # messages.
             self.act(now)
             self._end_turn()
 
     def take_turn(self) -> None:
-        """Run a turn, and schedule the next one."""
+        """Run one iteration of the actor's loop, and schedule the next."""
         if not self._is_suspended:
             self.turn()
             self._end_turn()
@@ -291,7 +298,8 @@ class EtcdGatewayActor(GatewayActor[EtcdGateway]):
         self.take_turn()
 
     def _take_due_turn(self) -> None:
-        # Only this turn may schedule another, because any extra turn would run before the sockets are polled again.
+        # Only this callback clears the flag. Otherwise, extra callbacks could be queued and would run before the
+        # sockets are polled again.
         self._is_turn_due = False
         self.take_turn()
 
@@ -325,10 +333,11 @@ class EtcdGatewayActor(GatewayActor[EtcdGateway]):
         self._wake_in(seconds)
 
     def _wake_in(self, seconds: float) -> None:
-        """Schedule a turn within ``seconds``."""
+        """Ensure that the actor wakes up within ``seconds``."""
         due = self._loop.time() + seconds
         if self._timer is not None:
-            # Keep an earlier timer. It costs one extra turn, which is cheaper than a new timer for every turn.
+            # Keep the existing timer if it fires earlier. One extra wakeup is cheaper than creating a new timer every
+            # time.
             if self._timer_at <= due:
                 return
             self._timer.cancel()
@@ -340,11 +349,11 @@ class EtcdGatewayActor(GatewayActor[EtcdGateway]):
         self.take_turn()
 
     def perform(self, now: float) -> None:
-        """Send the core's messages to the other actors. Responses have already gone to the transport."""
+        """Send the core's messages to the other actors. Responses have already been passed to the transport."""
         core = self._core
         to_raft, to_apply, to_watch, to_supervisor = core.ready(now)
         for asked in to_supervisor:
-            # The caller gets an error if the supervisor does not answer.
+            # The caller gets an error if the supervisor does not respond.
             self.mailbox.send(SUPERVISOR, asked)
         self.send_to_node(to_raft, to_apply, to_watch, now)
 
@@ -355,13 +364,13 @@ class EtcdGatewayActor(GatewayActor[EtcdGateway]):
 
 
 class _Calls:
-    """The handler to which both servers pass their calls."""
+    """Receives calls from both the gRPC server and the HTTP server."""
 
     def __init__(self, actor: EtcdGatewayActor) -> None:
         self._actor = actor
 
     def handle(self, events: Sequence[HttpEvent], now: float) -> None:
-        """Pass a batch of calls to the actor, which uses its own clock."""
+        """Pass a batch of calls to the actor. The caller's timestamp is ignored; the actor uses its own clock."""
         self._actor.take_calls(events)
 
 
@@ -382,7 +391,7 @@ def with_client_limits(config: Config, limits: TransportOptions) -> TransportOpt
 
 
 def build(setting: ActorSetting) -> tuple[Actor, Sequence[Pollable]]:
-    """Build a gateway from its configuration, and bind its URLs."""
+    """Build a gateway from the configuration, and bind its listeners."""
     config, mailbox = setting.config, setting.mailbox
     listeners = bound_listeners(config)
     options = replace(

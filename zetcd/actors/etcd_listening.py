@@ -1,7 +1,7 @@
-"""The listeners of an etcd gateway: which use TLS, with which certificates, and which clients they admit.
+"""Manages an etcd gateway's listeners, their TLS certificates, and the checks on client certificates.
 
-Certificates are read again when their files change. Each listener is then reopened on the same bound socket, so pending
-connections are not lost, and open connections are unaffected.
+Certificates are reloaded when their files change. Each listener is then reopened on the same bound socket, so pending
+connections are not lost and established connections are unaffected.
 """
 
 from __future__ import annotations
@@ -44,7 +44,7 @@ class Listeners(NamedTuple):
     clients: Sequence[Listener]
     #: Listeners that serve only HTTP/1.1.
     http: Sequence[Listener] = ()
-    #: Endpoints for monitoring only.
+    #: Listeners that serve only the monitoring endpoints.
     metrics: Sequence[Listener] = ()
     #: Client listeners that a standby always serves itself, instead of proxying them to the source cluster.
     own: Sequence[Listener] = ()
@@ -68,13 +68,14 @@ def bound_listeners(config: Config) -> Listeners:
         bind_listeners(config.standby.listen_urls, is_shared=is_shared, key="standby.listen-urls"),
     )
     for listener in listeners.all:
-        # Listen now, so that early clients wait for this member instead of being refused.
+        # Start listening right away, so that connections made before this member is ready are queued instead of
+        # refused.
         listener.socket.listen(BACKLOG)
     return listeners
 
 
 class _Certificates(NamedTuple):
-    """Everything that is read from the certificate files."""
+    """The TLS configuration loaded from the certificate files."""
 
     grpc: ServerSide
     http: ServerSide
@@ -83,15 +84,15 @@ class _Certificates(NamedTuple):
 
 
 class EtcdListening:
-    """Opens the listeners, and reopens them with new certificates."""
+    """Opens the listeners, and reopens them when the certificates change."""
 
     def __init__(
         self, config: Config, listeners: Listeners, server: GrpcServer, http: HttpServer
     ) -> None:
-        """Read the certificates, without listening yet.
+        """Load the certificates, but do not start listening yet.
 
         Raises:
-            OSError: a certificate cannot be used.
+            OSError: a certificate is unreadable or invalid.
         """
         self._config = config
         self._security = config.client_transport_security
@@ -103,9 +104,9 @@ class EtcdListening:
         self._http = http
         self._warnings = RateLimitedLog()
         self._tls: ServerSide | None = None
-        #: TLS settings of the listeners that do not speak gRPC.
+        #: TLS settings for the HTTP-only listeners.
         self._http_tls: ServerSide | None = None
-        #: Which certificates are in use, and when they expire.
+        #: The certificates in use and their expiration times.
         self.certificates: tuple[CertificateFile, ...] = ()
         self._expires_at = float("inf")
         self._files = WatchedFiles(files_of(self._security))
@@ -119,7 +120,7 @@ class EtcdListening:
         self._tls, self._http_tls, self.certificates, self._expires_at = certificates
 
     def problem(self) -> str:
-        """Return why a client cannot connect, or an empty string if no problem is known."""
+        """Return the reason that clients cannot connect, or an empty string if there is no known problem."""
         for listener in (*self._listeners.clients, *self._listeners.http):
             if problem := listener_problem(listener.socket):
                 return problem
@@ -128,25 +129,25 @@ class EtcdListening:
         return descriptor_problem()
 
     async def open(self) -> None:
-        """Open the monitoring listeners, and the client listeners if clients have been admitted."""
+        """Open the monitoring listeners, and also the client listeners if the gateway is serving clients."""
         await self._open_http(self._listeners.metrics, Surface.METRICS)
         if self._serves_clients:
             await self.serve_clients()
 
     async def serve_clients(self) -> None:
-        """Start serving clients. As in etcd, their connections wait until this is called."""
+        """Start serving clients. As in etcd, client connections are queued until this point."""
         self._serves_clients = True
         await self._open_grpc(self._listeners.clients if self._has_clients else ())
         await self._open_grpc(self._listeners.own)
         await self._open_http(self._listeners.http, Surface.CLIENT)
 
     async def take_clients(self) -> None:
-        """Start serving the listeners that were proxied until now. Call this after `serve_clients`."""
+        """Start serving directly on the listeners that were being proxied. Call this after `serve_clients`."""
         self._has_clients = True
         await self._open_grpc(self._listeners.clients)
 
     async def _open_grpc(self, listeners: Sequence[Listener]) -> None:
-        # The servers close their sockets, so give them duplicates of the bound ones.
+        # Pass duplicates of the bound sockets, because the servers close the sockets that they are given.
         for listener in listeners:
             await self._server.listen(listener.socket.dup(), _context(self._tls, listener))
 
@@ -169,7 +170,7 @@ class EtcdListening:
             await self._close_revoked(certificates.grpc.admission)
 
     async def _close_revoked(self, admission: Admission) -> None:
-        """Close the open connections whose certificates are now revoked."""
+        """Close any open connections whose certificates have been revoked."""
         if not admission.revoked:
             return
         for connection in (*self._server.sockets(), *self._http.sockets()):
@@ -191,14 +192,14 @@ class EtcdListening:
 
 
 def _user_of(connection: asyncio.Transport) -> str:
-    """Return the user that a client's certificate identifies, or an empty string if there is none."""
+    """Return the user name from the client's certificate, or an empty string if there is none."""
     tls = connection.get_extra_info("ssl_object")
     certificate = None if tls is None else tls.getpeercert()
     return common_name(certificate) if certificate else ""
 
 
 def _read_certificates(config: Config) -> _Certificates:
-    """Read the TLS settings for the gRPC and the HTTP listeners. Raises the same errors as `server_side`."""
+    """Load the TLS settings for the gRPC and HTTP listeners. Raises the same errors as `server_side`."""
     security = config.client_transport_security
     return _Certificates(
         server_side(config, security),

@@ -1,6 +1,7 @@
-"""The gateway process of the native protocol, which connects `NativeGateway` to the client socket.
+"""The gateway process for the native protocol. It connects `NativeGateway` to the client socket.
 
-Client frames and messages from other actors have separate limits per turn, so that neither starves the other.
+Each event loop iteration has separate limits for client frames and for messages from other actors, so that neither can
+starve the other.
 """
 
 from __future__ import annotations
@@ -25,16 +26,16 @@ from zetcd.runtime.native_keys import NativeKeys, native_keys
 from zetcd.runtime.sockets.inlet import Pollable, Waiter
 from zetcd.telemetry import log as telemetry
 
-#: The maximum number of client frames that one turn handles.
+#: The maximum number of client frames to handle per event loop iteration.
 CLIENT_FRAMES_PER_TURN_MAX: Final = 512
-#: The maximum number of bytes that one turn reads from clients.
+#: The maximum number of bytes to read from clients per event loop iteration.
 _CLIENT_BYTES_PER_TURN_MAX: Final = 1024 * 1024
-#: The number of frames that are received at a time.
+#: The number of frames to receive at a time.
 _FRAMES_AT_ONCE: Final = 16
 
 
 class NativeGatewayActor(GatewayActor[NativeGateway]):
-    """One gateway of the native protocol."""
+    """A gateway that serves the native protocol."""
 
     def __init__(
         self,
@@ -50,7 +51,7 @@ class NativeGatewayActor(GatewayActor[NativeGateway]):
         self._has_more_frames = False
 
     def origin_of(self, request_id: int, credentials: Credentials) -> tuple[str, str]:
-        """Return the protocol, and the address of a session's client."""
+        """Return the protocol name and the session's client address."""
         return "native", credentials.address if isinstance(credentials, Session) else ""
 
     def listener_problem(self) -> str:
@@ -58,9 +59,9 @@ class NativeGatewayActor(GatewayActor[NativeGateway]):
         return socket.problem() if isinstance(socket, ZmqClientSocket) else ""
 
     def run(self, sources: Sequence[Pollable]) -> None:
-        """Run until the actor stops.
+        """Run the event loop until the actor stops.
 
-        Clients can connect early, but their requests are not read until clients are admitted.
+        Clients can connect early, but their requests are not read until the gateway is ready to serve them.
         """
         mailbox, _, *doors = sources
         waiter = Waiter([mailbox, *doors])
@@ -69,14 +70,14 @@ class NativeGatewayActor(GatewayActor[NativeGateway]):
         super().run(sources)
 
     def advance(self, now: float) -> None:
-        """Receive the clients' frames, and then send the resulting output."""
+        """Process incoming client frames, then send the resulting output."""
         self._take_frames(now)
         if self._keys is not None:
             self._follow(self._keys, now)
         super().advance(now)
 
     def _take_frames(self, now: float) -> None:
-        """Receive frames a few at a time, up to the turn's limits on their number and size."""
+        """Receive frames in small batches, up to the per-iteration limits on frame count and total size."""
         core, limit = self._core, _FRAMES_AT_ONCE if self._serves_clients else 0
         for routing_id in self._socket.take_closed():
             core.connection_closed(routing_id)
@@ -94,7 +95,7 @@ class NativeGatewayActor(GatewayActor[NativeGateway]):
                 return
 
     def _follow(self, keys: NativeKeys, now: float) -> None:
-        """React to a change of the key files."""
+        """Handle any changes to the key files."""
         withdrawn = keys.take_withdrawn()
         if withdrawn:
             self._core.withdraw_keys(withdrawn)
@@ -122,17 +123,17 @@ class NativeGatewayActor(GatewayActor[NativeGateway]):
                 core.send_failed(routing_id, frame, now, is_gone=result is SendResult.GONE)
 
     def wait_seconds(self, now: float) -> float:
-        """Return the seconds until work is due, or 0 while client frames are waiting."""
+        """Return the number of seconds until work is due, or 0 if there are client frames to read."""
         return 0.0 if self._has_more_frames else super().wait_seconds(now)
 
     def close(self) -> None:
-        """Close the store and the socket, allowing a moment for the goodbye frames to be sent."""
+        """Close the store and the socket, waiting briefly for the goodbye frames to be sent."""
         super().close()
         self._socket.close(0 if self.is_running else 200)
 
 
 def build(setting: ActorSetting) -> tuple[Actor, Sequence[Pollable]]:
-    """Build a gateway from its configuration, and bind its URLs."""
+    """Build a gateway from the configuration, and bind its client socket."""
     config, mailbox = setting.config, setting.mailbox
     address = mailbox.address
     urls = urls_of(

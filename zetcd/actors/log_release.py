@@ -1,17 +1,18 @@
-"""Decides which segments of the log are deleted; part of the wal actor.
+"""Decides which log segments the wal actor can delete.
 
     ===================  =====================================================  =============================
-    source               entries that it allows to be deleted                   reported through
+    source               allows deleting entries that are                       reported through
     ===================  =====================================================  =============================
     the log itself       covered by a durable checkpoint mark                   the newest mark
     the snapshot actor   not needed for a replay from any retained checkpoint   `CheckpointsKept`
     the raft actor       not needed by a member that is receiving a snapshot    `LogRelease`
-    ``zetcd backup``     already archived                                       a file beside the log
+    ``zetcd backup``     already archived                                       a file next to the log
     ===================  =====================================================  =============================
 
-Nothing is deleted until the first three sources have reported. The raft actor's hold is ignored while it alone retains
-more than ``[snapshot] log-held-bytes-max``, so that a stuck member cannot fill this disk. Likewise, an archive's hold
-is ignored while it alone retains more than ``[backup] held-bytes-max``. A missing file means that there is no archive.
+Nothing is deleted until the log, the snapshot actor and the raft actor have all reported. If more than
+``[snapshot] log-held-bytes-max`` would be retained solely for the raft actor, its request is ignored, so that a stuck
+peer cannot fill this member's disk. ``[backup] held-bytes-max`` limits the data retained solely for an archive in the
+same way. If the archiver's progress file does not exist, there is no archive.
 """
 
 from __future__ import annotations
@@ -29,20 +30,21 @@ from zetcd.runtime.files.log_storage import LogStorage
 
 
 class ReleaseOptions(NamedTuple):
-    """Limits on how much of the log is kept."""
+    """Log retention limits."""
 
-    #: The number of entries kept before the oldest retained checkpoint, for slightly lagging followers.
+    #: The number of entries to keep before the oldest retained checkpoint, so that followers that are slightly behind
+    #: can catch up.
     catchup_entries: int = 0
-    #: Limit on the bytes of log that are kept only for a member that is being sent a snapshot.
+    #: The maximum number of log bytes to retain solely for a member that is receiving a snapshot.
     held_bytes_max: int = SnapshotConfig().log_held_bytes_max
-    #: Limit on the bytes of log that are kept only for an archive.
+    #: The maximum number of log bytes to retain solely for archiving.
     unarchived_bytes_max: int = BackupConfig().held_bytes_max
-    #: The file in which the archiver records its progress; empty to ignore archives.
+    #: The path of the archiver's progress file, or an empty string to ignore archives.
     archive_path: str = ""
 
     @staticmethod
     def of(config: Config) -> ReleaseOptions:
-        """Return the options that a configuration sets."""
+        """Build the options from the configuration."""
         return ReleaseOptions(
             config.snapshot_catchup_entries,
             config.snapshot.log_held_bytes_max,
@@ -50,58 +52,58 @@ class ReleaseOptions(NamedTuple):
         )
 
     def beside(self, wal_dir: str) -> ReleaseOptions:
-        """Return the options for a log on a real disk, which may have an archive."""
+        """Return a copy of the options that looks for the archiver's progress file in ``wal_dir``."""
         return self._replace(archive_path=f"{wal_dir}/{HOLD_NAME}")
 
 
-#: The options of the default configuration.
+#: The default log retention options.
 DEFAULT_RELEASE: Final = ReleaseOptions()
 
 
 class LogReleaser:
-    """Deletes segments one at a time, because each deletion waits for the disk."""
+    """Deletes log segments one at a time, because each deletion blocks on disk I/O."""
 
     def __init__(self, storage: LogStorage, options: ReleaseOptions) -> None:
         """Nothing is deleted until the other actors have reported which entries they need."""
         self._storage = storage
         self._options = options
-        #: A restart needs the log above this index.
+        #: Log entries after this index are needed for a restart.
         self.kept_index: Index = 0
-        #: Index up to which entries are no longer kept for slightly lagging followers.
+        #: Entries up to this index are no longer retained for follower catch-up.
         self._dropped: Index = 0
         self._raft_index: Index = 0
         #: The archiver's last reported progress, or None if there is no archive.
         self._hold: Hold | None = None
-        #: The index of the unarchived entry that is used to measure the archive's lag.
+        #: The index of an entry that has not been archived yet, used to measure how far the archive is lagging.
         self._awaited: Index = 0
-        #: When that entry was first found to be unarchived.
+        #: The time at which the entry at `_awaited` was first seen to be unarchived.
         self._awaited_since = 0.0
-        #: How long an entry has been waiting for the archive, or None if there is none.
+        #: How long an entry has been waiting to be archived, or None if there is no archive.
         self.archive_lag: float | None = None
         #: Whether there may be more segments to delete.
         self.is_due = False
 
     def raft_started(self) -> None:
-        """Forget the release index of the previous raft process."""
+        """Reset the release index that the raft actor reported before it restarted."""
         self._raft_index = 0
 
     def checkpoints_kept(self, index: Index) -> None:
-        """Record the snapshot actor's report that a restart needs the log above ``index``."""
+        """Record that a restart requires the log entries after ``index``, as reported by the snapshot actor."""
         self.kept_index = index
         self.is_due = True
 
     def raft_releases(self, index: Index) -> None:
-        """Record the raft actor's report that no member needs the log at or below ``index``."""
+        """Record that no member needs the log entries at or below ``index``, as reported by the raft actor."""
         self._raft_index = index
         self.is_due = True
 
     def drop(self, index: Index) -> None:
-        """Stop keeping the entries up to ``index`` for slightly lagging followers."""
+        """Stop retaining the entries up to ``index`` for follower catch-up."""
         self._dropped = index
         self.is_due = True
 
     def has_archived(self, index: Index) -> bool:
-        """Return whether the archive, if there is one, has the entries up to ``index``."""
+        """Return True if all entries up to ``index`` have been archived, or if there is no archive."""
         return self._hold is None or self._hold.archived >= index
 
     def archive_progress(self) -> ArchiveProgress | None:
@@ -111,14 +113,14 @@ class LogReleaser:
         return ArchiveProgress(self._hold.archived, self.archive_lag)
 
     def has_base(self, index: Index) -> bool:
-        """Return whether the archive, if there is one, has a base backup at ``index`` or later."""
+        """Return True if the archive has a base backup at or after ``index``, or if there is no archive."""
         if self._hold is None:
             return True
         summary = read_summary(Path(self._options.archive_path).parent)
         return summary is not None and summary.base_index >= index
 
     def poll_archive(self, now: float) -> None:
-        """Read the archiver's progress from its hold file. The archiver sends no messages to this actor."""
+        """Poll the archiver's progress file, since the archiver does not send messages to this actor."""
         if not self._options.archive_path:
             return
         hold = read_hold(self._options.archive_path)
@@ -137,7 +139,7 @@ class LogReleaser:
 
     @property
     def index(self) -> Index:
-        """The index up to which the log may be deleted now."""
+        """The index up to which log entries can currently be deleted."""
         storage = self._storage
         covered = min(storage.snapshot.index, self.kept_index)
         index = max(covered - self._options.catchup_entries, min(covered, self._dropped))
@@ -148,12 +150,12 @@ class LogReleaser:
         return self._held(index, released, self._options.unarchived_bytes_max)
 
     def _held(self, index: Index, held_from: Index, bytes_max: int) -> Index:
-        """Lower ``index`` to ``held_from``, unless that would retain more log than the byte limit allows."""
+        """Cap ``index`` at ``held_from``, unless doing so would retain more than ``bytes_max`` extra bytes."""
         if self._storage.bytes_between(held_from, index) > bytes_max:
             return index
         return min(index, held_from)
 
     def step(self) -> bool:
-        """Delete one segment; return whether there was one to delete."""
+        """Delete one segment if possible, and return whether a segment was deleted."""
         self.is_due = self._storage.release(self.index, segments_max=1) > 0
         return self.is_due

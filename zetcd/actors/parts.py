@@ -1,8 +1,8 @@
 """The interface between an actor and its parts.
 
-Each feature adds one `Part` to an actor's list. The part declares the messages that it handles, and the steps of the
-loop in which it runs. A part is a record of functions rather than a base class, because compiled and interpreted
-classes cannot extend each other.
+Each feature adds one `Part` to an actor's list of parts. A part declares which messages it handles and which stages of
+the event loop it hooks into. `Part` is a collection of callbacks rather than a base class, because compiled and
+interpreted classes cannot inherit from each other.
 """
 
 from __future__ import annotations
@@ -22,27 +22,28 @@ NEVER: Final = float("inf")
 
 
 def plain(function: Callable[[Any], object]) -> Handler:
-    """Return a handler that passes only the message to ``function``."""
+    """Return a handler that calls ``function`` with just the message."""
     return lambda _sender, message, _now: function(message)
 
 
 def timed(function: Callable[[Any, float], object]) -> Handler:
-    """Return a handler that passes the message and the time to ``function``."""
+    """Return a handler that calls ``function`` with the message and the current time."""
     return lambda _sender, message, now: function(message, now)
 
 
 def ignore(_sender: Address, _message: Message, _now: float) -> None:
-    """Handle a message that needs no reaction."""
+    """Ignore a message that requires no action."""
 
 
 @dataclass
 class Part:
-    """One job of an actor, given as a set of optional functions."""
+    """A component of an actor, defined by a set of optional callbacks."""
 
     handlers: Mapping[type[Message], Handler] = field(default_factory=dict)
-    #: Called whenever a neighbour's process starts. The new process has none of the earlier messages.
+    #: Called whenever an actor that this one communicates with starts. Any messages sent to that actor's previous
+    #: process are lost.
     neighbour_started: Callable[[Address], object] | None = None
-    #: Does a bounded amount of work, once in each turn.
+    #: Called once per event loop iteration to do a bounded amount of work.
     advance: Callable[[float], object] | None = None
     #: Returns the time at which ``advance`` must next be called, even if no message arrives.
     wake_at: Callable[[], float] | None = None
@@ -70,7 +71,7 @@ class Parts:
         """Pass a message to every part that handles its type. An unhandled message is a bug."""
         handlers = self._handlers.get(type(message))
         if handlers is None:
-            raise InvariantViolation(f"no part takes {type(message).__name__} from {sender}")
+            raise InvariantViolation(f"no handler for {type(message).__name__} from {sender}")
         for handler in handlers:
             handler(sender, message, now)
 

@@ -1,7 +1,7 @@
-"""Checks and hashes passwords in a separate process, because bcrypt would block any other actor for too long.
+"""Verifies and hashes passwords in a separate process, because bcrypt would block other actors for too long.
 
-The process has a low priority and keeps no user data, since the gateways send the hash along with the password. If it
-dies, the gateways resend their requests to the new process.
+The password actor runs at low priority and stores no user data, since the gateways send the hash along with the
+password. If the actor dies, the gateways resend their requests once it has restarted.
 """
 
 from __future__ import annotations
@@ -41,40 +41,40 @@ _Inbox = Hello | Shutdown | ActorGone | PasswordCheck | PasswordHash
 #: The decoder for the messages that this actor can receive.
 INBOX: Final = UnionDecoder(_Inbox)
 
-#: bcrypt uses only this many bytes of a password, as in Go. This library refuses longer input.
+#: As in Go, bcrypt uses only this many bytes of a password. The Python library rejects longer input.
 _PASSWORD_BYTES_MAX: Final = 72
 _BCRYPT_HASH: Final = re.compile(rb"\$2[aby]\$(0[4-9]|[12]\d|3[01])\$[./A-Za-z0-9]{53}")
 _SECONDS: Final = "zetcd_auth_bcrypt_seconds"
-#: A salt and a digest that match no password, used for unknown users.
+#: A dummy salt and digest that do not match any password, used for unknown users.
 _NOBODYS: Final = b"$" + b"." * 53
 
 
 def neighbours(config: Config, _instance: int) -> tuple[Address, ...]:
-    """Return the gateways, which send requests, and the supervisor."""
+    """Return the addresses of the supervisor and of the gateways that send password requests."""
     return (SUPERVISOR, *gateway_addresses(config))
 
 
 def hash_of(password: str, cost: int) -> bytes:
-    """Return the hash of a new password, in the form that etcd stores."""
+    """Hash a new password in the same format as etcd."""
     return bcrypt.hashpw(password.encode(), bcrypt.gensalt(cost, prefix=b"2a"))
 
 
 def does_fit(password: str, password_hash: bytes, cost: int) -> bool:
     """Check a password against its hash.
 
-    If there is no hash, spend as much time as a real check with the bcrypt cost ``cost``.
+    If there is no hash, run a dummy check that takes as long as a real one at the given bcrypt ``cost``.
     """
     is_hash = _BCRYPT_HASH.fullmatch(password_hash) is not None
     stored = password_hash if is_hash else b"$2a$%02d" % cost + _NOBODYS
     try:
         return bcrypt.checkpw(password.encode()[:_PASSWORD_BYTES_MAX], stored) and is_hash
     except ValueError:
-        # An imported hash may look valid, yet have a salt that bcrypt refuses.
+        # An imported hash can look valid but have a salt that bcrypt rejects.
         return is_hash and does_fit(password, b"", cost)
 
 
 def _answers(questions: Sequence[PasswordCheck | PasswordHash], cost: int) -> list[Message]:
-    """Answer a group of identical requests. This runs in a worker."""
+    """Compute the responses to a group of identical requests. This runs in a worker."""
     first = questions[0]
     if isinstance(first, PasswordHash):
         return [PasswordHashed(first.request_id, hash_of(first.password, cost))]
@@ -83,10 +83,10 @@ def _answers(questions: Sequence[PasswordCheck | PasswordHash], cost: int) -> li
 
 
 class PasswordActor(Actor):
-    """Checks and hashes passwords, running one computation per worker in each turn."""
+    """Verifies and hashes passwords, giving each worker one job per event loop iteration."""
 
     def __init__(self, mailbox: Mailbox, clock: Clock, cost: int, workers: int = 1) -> None:
-        """``cost`` is the bcrypt cost of new hashes."""
+        """``cost`` is the bcrypt cost to use for new hashes."""
         super().__init__(mailbox, clock)
         self._cost = cost
         self._workers = Workers(workers)
@@ -103,7 +103,7 @@ class PasswordActor(Actor):
             self._refuse(to, question, RequestTooManyRequests.number)
 
     def advance(self, now: float) -> None:
-        """Answer the next queued requests, skipping those whose clients have given up."""
+        """Process the next queued requests, skipping any whose deadline has passed."""
         self.become_ready()
         turns = [self._next_turn(now) for _ in range(self._workers.count)]
         turns = [each for each in turns if each]
@@ -127,7 +127,7 @@ class PasswordActor(Actor):
         self.mailbox.send(to, kind(question.request_id, error=error))
 
     def wait_seconds(self, now: float) -> float:
-        """Let the loop sleep only if no request is queued."""
+        """Return how long the event loop may sleep, which is 0 if any requests are queued."""
         return 0.0 if len(self._queue) else super().wait_seconds(now)
 
     def close(self) -> None:
@@ -141,7 +141,7 @@ class PasswordActor(Actor):
         )
 
     def metrics(self) -> tuple[Figure, ...]:
-        """Return the durations of password operations."""
+        """Return the latency histogram for password operations."""
         return (histogram_sample(_SECONDS, self._seconds),)
 
 

@@ -1,10 +1,10 @@
 """The process that runs `PeerRelay`, which carries the TLS traffic between members.
 
-The process runs only if a peer URL is https. It holds no state that could be lost: if it dies, it is restarted
-alone, ZeroMQ reconnects, and raft resends what was in flight. Meanwhile, the actors' connections wait at a socket
-that outlives the process.
+The peer-tls process runs only if a peer URL uses https. It has no state to lose. If it dies, it is restarted without
+restarting other actors, ZeroMQ reconnects, and Raft resends any messages that were in flight. In the meantime,
+connections from other actors queue up on a socket that outlives the process.
 
-Like the etcd gateways, it runs on an event loop, and asyncio's transports handle TLS.
+Like the etcd gateways, the peer-tls actor runs on an asyncio event loop, whose transports handle TLS.
 """
 
 from __future__ import annotations
@@ -34,17 +34,17 @@ _Inbox = Hello | Shutdown | ActorGone
 #: The decoder for the messages that this actor can receive.
 INBOX: Final = UnionDecoder(_Inbox)
 
-#: The inbox is polled at this interval, even if ZeroMQ's descriptor signals nothing.
+#: How often to poll the inbox, even if there is no activity on ZeroMQ's file descriptor.
 _TURN_SECONDS: Final = 0.25
 
 
 def neighbours(_config: Config, _instance: int) -> tuple[Address, ...]:
-    """Return the actors that this one talks to."""
+    """Return the actors that the peer-tls actor communicates with."""
     return (SUPERVISOR,)
 
 
 class PeerTlsActor(Actor):
-    """Runs one `PeerRelay`."""
+    """The actor that runs the `PeerRelay`."""
 
     def __init__(self, setting: ActorSetting, relay: PeerRelay) -> None:
         super().__init__(setting.mailbox, setting.clock)
@@ -53,7 +53,7 @@ class PeerTlsActor(Actor):
         self._due: asyncio.Event
 
     def run(self, sources: Sequence[Pollable]) -> None:
-        """Relay traffic until the actor stops. Exceptions are not caught."""
+        """Relay traffic until the actor stops. Exceptions propagate to the caller."""
         run_on_event_loop(self._serve, sources)
 
     async def _serve(self, descriptor: int) -> None:
@@ -64,7 +64,7 @@ class PeerTlsActor(Actor):
         turning = loop.create_task(self._take_turns())
         loop.add_reader(descriptor, self._due.set)
         try:
-            # A failure of either task ends the process.
+            # The process exits if either task fails.
             done, _ = await asyncio.wait((carrying, turning), return_when=asyncio.FIRST_COMPLETED)
             for task in done:
                 task.result()
@@ -96,12 +96,12 @@ class PeerTlsActor(Actor):
         return tuple(sorted(self._relay.facts().items()))
 
     def metrics(self) -> tuple[Figure, ...]:
-        """Return when the certificates expire."""
+        """Return the certificate expiration metrics."""
         return certificate_metrics(self._relay.certificates())
 
 
 def _on_loop_failure(_loop: asyncio.AbstractEventLoop, context: dict[str, object]) -> None:
-    """Log an error on one connection, without affecting the other connections."""
+    """Log a connection error without disrupting the other connections."""
     failure = context.get("exception")
     if not isinstance(failure, OSError):
         structlog.get_logger().error(

@@ -2,8 +2,9 @@
 
 This actor sends the heartbeats, so it must never access a disk or LMDB, decode a payload, or block.
 
-Each turn sends messages to peers first, so that replication overlaps with the local disk write (`_perform`). It then
-sends writes and their attached responses to the wal actor, entries to the apply actor, and responses to local readers.
+In each event loop iteration, the actor sends its messages to peers first, so that replication overlaps with the local
+disk write (see `_perform`). It then sends log writes, along with their attached responses, to the wal actor, passes
+committed entries to the apply actor, and responds to local reads.
 """
 
 from __future__ import annotations
@@ -150,7 +151,7 @@ INBOX: Final = UnionDecoder(_Inbox)
 _PEER_RAFT: Final = UnionDecoder(PeerMessage)
 _PEER_CONTROL: Final = UnionDecoder(PeerControl | DigestQuery | DigestResult)
 
-#: The share of the drain time that a leadership transfer may take before the member stops anyway.
+#: The fraction of the drain timeout allowed for a leadership transfer. After that, the member shuts down regardless.
 _TRANSFER_SHARE: Final = 0.8
 
 
@@ -175,7 +176,7 @@ def build(setting: ActorSetting) -> tuple[Actor, Sequence[Pollable]]:
 
 
 class RaftActor(Actor):
-    """Drives one `RawNode`, which is created once the wal and apply actors have reported their state."""
+    """Drives a `RawNode`, which is created once the wal and apply actors have reported their state."""
 
     def __init__(
         self,
@@ -185,10 +186,14 @@ class RaftActor(Actor):
         started_ms: int = 0,
         wall_seconds: Callable[[], float] | None = None,
     ) -> None:
-        """The core is created later, when `WalState` and `ApplyState` arrive. ``started_ms`` is Unix time."""
+        """Initialize the actor without a core. ``started_ms`` is a Unix timestamp in milliseconds.
+
+        The core is created once both `WalState` and `ApplyState` have arrived.
+        """
         super().__init__(setting.mailbox, setting.clock)
         self._config = config = setting.config
-        #: A turn handles at most this many inbox messages, and as many peer frames, so that ticks are not delayed.
+        #: The maximum number of inbox messages handled per event loop iteration, to avoid delaying ticks. The same
+        #: limit applies separately to peer frames.
         self.messages_per_turn_max = config.raft.messages_per_turn_max
         self._rng = rng
         self._log = structlog.get_logger()
@@ -202,10 +207,10 @@ class RaftActor(Actor):
         self._versions = PeerVersions(lambda news: self.mailbox.send(APPLY, news), self._node_id)
         self._core: RawNode | None = None
         self._wal_state: WalState | None = None
-        #: The members' addresses, for the wal actor.
+        #: The member addresses to send to the wal actor.
         self._reachable = self._peers.connect()
         self._apply_state: ApplyState | None = None
-        #: Whether the current apply process has reported its position.
+        #: Whether the current incarnation of the apply actor has reported its position in the log.
         self._is_apply_synced = False
         self._info = LeaderInfo(0, 0, Role.FOLLOWER, serves_from=None)
         self._proposals = Proposals(self.mailbox, config)
@@ -273,10 +278,10 @@ class RaftActor(Actor):
             self._snapshots.as_part(),
         ]
 
-    # --- the loop ---------------------------------------------------------------------------------
+    # --- main loop --------------------------------------------------------------------------------
 
     def receive(self, now: float) -> None:
-        """Run the ticks that passed while the actor slept, and then handle the neighbours' messages."""
+        """Catch up on the ticks that elapsed while the actor was asleep, then handle messages from other actors."""
         core, slept = self._core, self._ticker.take_slept(now)
         if core is not None and slept:
             for _ in range(slept):
@@ -286,7 +291,7 @@ class RaftActor(Actor):
         super().receive(now)
 
     def handle(self, sender: Address, message: Message, now: float) -> None:
-        """Handle the messages on the read and write paths directly, and look up a handler for the others."""
+        """Dispatch a message. Messages on the read and write paths bypass the handler lookup."""
         if type(message) is Appended:
             self._on_appended(message)
         elif type(message) is Propose:
@@ -297,7 +302,7 @@ class RaftActor(Actor):
             self.parts.handle(sender, message, now)
 
     def advance(self, now: float) -> None:
-        """Receive the peers' frames, run the ticks, submit the proposals, and perform the core's effects."""
+        """Receive peer frames, run any tick that is due, submit proposals, and process the core's output."""
         self._receive_from_peers(now)
         self._tell_senders(self._peers.advance(now))
         if self._core is not None:
@@ -308,7 +313,7 @@ class RaftActor(Actor):
             self.stop()
 
     def _has_handed_over(self, now: float) -> bool:
-        """Whether another member has been the leader for long enough that no more proposals are forwarded here."""
+        """Return whether a new leader has been in place long enough for peers to stop forwarding proposals here."""
         if self._info.role is Role.LEADER or not self._info.leader:
             self._no_successor_at = now
         return now >= self._no_successor_at + 2 * self._config.heartbeat_interval / 1000
@@ -327,7 +332,7 @@ class RaftActor(Actor):
         ticker.idle_ticks = 0 if self.is_draining else core.idle_ticks()
 
     def wait_seconds(self, now: float) -> float:
-        """Return the seconds until the next tick at which something is due."""
+        """Return the number of seconds until the next tick that has work scheduled."""
         if self._core is None:
             return 1.0
         return max(0.0, self._ticker.wake_at() - now)
@@ -384,7 +389,7 @@ class RaftActor(Actor):
                 self.mailbox.send(SNAPSHOT, SnapshotFrame(frame.sender, bytes(frame.body)))
             return
         is_control = frame.kind == KIND_CONTROL
-        # Catch only decoding errors. If the core raised the same exceptions, that would be a bug.
+        # Only the decoding is inside the try block. The same exceptions coming from the core would indicate a bug.
         try:
             message = (_PEER_CONTROL if is_control else _PEER_RAFT).decode(frame.body)
         except DECODE_ERRORS as error:
@@ -409,7 +414,7 @@ class RaftActor(Actor):
             self._versions.heard(frame, message, now)
 
     def _perform(self, ready: Ready) -> None:
-        """Perform the effects of one `Ready` in the documented order."""
+        """Carry out the work in a `Ready`, in the documented order."""
         for message in ready.messages:
             self._send_to_peer(message)
         if ready.append is not None:
@@ -418,7 +423,7 @@ class RaftActor(Actor):
             self._feed.forget()
             self.mailbox.send(APPLY, SnapshotLoad(ready.snapshot))
         if ready.apply is not None and self._is_apply_synced:
-            # If the apply actor has not reported its position yet, these entries are resent once it has.
+            # If the apply actor has not reported its applied index yet, these entries will be resent after it does.
             is_urgent = self._info.role is Role.LEADER or self.is_draining
             self._feed.add(ready.apply, is_urgent=is_urgent)
         for read in ready.log_reads:
@@ -434,7 +439,8 @@ class RaftActor(Actor):
         if type(message) is InstallSnapshot:
             message = self._snapshots.with_source(message)
         body = encode(message)
-        # An empty append that overtook earlier entries would be rejected, and cause them all to be resent.
+        # Keep all appends in order. If an empty append overtook earlier entries, it would be rejected and all of those
+        # entries would be resent.
         is_bulk = type(message) is Append
         if type(message) is Append and not message.entries:
             self._peers.last_news[message.to] = body
@@ -444,10 +450,10 @@ class RaftActor(Actor):
         if not is_sent and self._core is not None:
             self._core.report_unreachable(message.to)
 
-    # --- start and resync ---------------------------------------------------------------------------
+    # --- startup and resync -------------------------------------------------------------------------
 
     def neighbour_started(self, neighbour: Address) -> None:
-        """Tell a restarted neighbour who the leader is, and drop its predecessor's pending requests."""
+        """Tell a restarted actor who the leader is, and drop pending requests from its previous incarnation."""
         if neighbour == APPLY:
             self._liveness.apply.restarted()
             self._is_apply_synced = False
@@ -471,7 +477,9 @@ class RaftActor(Actor):
         self.mailbox.send(neighbour, self._info)
 
     def _on_wal_state(self, state: WalState) -> None:
-        assert self._core is None, "wal restarted without raft: they must agree on what is durable"
+        assert self._core is None, (
+            "the wal and raft actors must restart together so that they agree on what is durable"
+        )
         self._wal_state = state
         self._start_core()
 
@@ -498,7 +506,7 @@ class RaftActor(Actor):
         self._snapshots.core_started(self._core)
         self._release.core_started(self._core)
         self._tell_standing(with_standing(self._info, self._core))
-        # Free the log's tail entries, which the core now holds.
+        # Drop this reference to the tail of the log, now that the core has the entries.
         self._wal_state = None
         self._ticker = Ticker(self._ticker.seconds, self.clock.now())
         self._log.info(
@@ -524,7 +532,7 @@ class RaftActor(Actor):
         self._tell_senders(self._peers.found(found))
 
     def _tell_senders(self, reachable: MemberTable | None) -> None:
-        """Send the members' addresses to the wal and snapshot actors. None means that they are unchanged."""
+        """Send the member addresses to the wal and snapshot actors, unless ``reachable`` is None (unchanged)."""
         if reachable is not None:
             self._reachable = reachable
             self.mailbox.send(WAL, reachable)
@@ -577,7 +585,7 @@ class RaftActor(Actor):
         self._feed.await_answer()
         self._reads.ask(sender, read.request_id)
 
-    # --- messages of other members ---------------------------------------------------------------------
+    # --- messages from other members -------------------------------------------------------------------
 
     def _on_peer_control(self, message: Message) -> None:
         if isinstance(message, LeaderQuery):
@@ -606,7 +614,7 @@ class RaftActor(Actor):
         self._changes.ask(self._core, self._info.leader, change, self.clock.now())
 
     def _on_rejected(self, rejected: PeerRejected) -> None:
-        """Stop if this member was removed; the supervisor does not start it again."""
+        """Exit if this member has been removed from the cluster. The supervisor will not restart it."""
         if rejected.error == MemberRemoved.number:
             if self._core is not None:
                 self._history_log.removed(self._core, rejected.greeting)
@@ -645,12 +653,12 @@ class RaftActor(Actor):
             self._transfer(self._core, request.target_id)
 
     def _transfer(self, core: RawNode, target: NodeID) -> None:
-        # Hand over the waiting proposals first, because the core refuses them during a transfer.
+        # Submit the queued proposals first, because the core rejects proposals during a leadership transfer.
         self._proposals.hand_over(core, self.clock.now())
         core.transfer_leader(target)
 
     def shut_down(self, request: Shutdown, now: float) -> None:
-        """Transfer leadership if another member can take it, and then stop."""
+        """Transfer leadership if another member can take over, then stop."""
         self.is_draining = self._changes.is_stopping = True
         self._stop_at = self._no_successor_at = now
         core = self._core
@@ -688,14 +696,14 @@ class RaftActor(Actor):
         )
 
     def facts(self) -> tuple[tuple[str, str], ...]:
-        """Return term, role, leader, cursors and heartbeat jitter for `zetcd status`."""
+        """Return the term, role, leader, log indexes and heartbeat jitter for `zetcd status`."""
         if self._core is None:
             return (("role", "starting"),)
         facts = self._metrics.facts(self._core.status(), self._ticker.seconds)
         return facts_of(self.state(), *facts, *self._new_log.facts(self._core))
 
     def metrics(self) -> tuple[Figure, ...]:
-        """Return leadership, cursors and peers for /metrics."""
+        """Return the leadership, log index and peer metrics for /metrics."""
         if self._core is None:
             return ()
         samples = self._metrics.samples(self._core.status(), self.clock.now())

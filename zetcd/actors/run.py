@@ -1,4 +1,4 @@
-"""Turns a freshly forked process into one actor, runs it, and returns its exit code."""
+"""Runs an actor in a newly forked process and returns its exit code."""
 
 from __future__ import annotations
 
@@ -31,7 +31,8 @@ from zetcd.runtime.processes.process import let_others_go_first, raise_priority,
 from zetcd.runtime.sockets.inlet import Pollable
 from zetcd.telemetry import log as telemetry
 
-#: The module of each role. It defines INBOX (a `UnionDecoder`), ``neighbours(config)`` and ``build(setting)``.
+#: Maps each actor role to the module that implements it. Each module defines INBOX (a `UnionDecoder`),
+#: ``neighbours(config)`` and ``build(setting)``.
 MODULES: Final = {
     ActorRole.RAFT: "zetcd.actors.raft_actor",
     ActorRole.WAL: "zetcd.actors.wal_actor",
@@ -45,8 +46,8 @@ MODULES: Final = {
     ActorRole.AUDIT: "zetcd.actors.audit_actor",
 }
 
-#: The actors that do not preempt a running process when they wake. On busy cores they run later, and handle larger
-#: batches. The raft actor is excluded, so that client work does not delay heartbeats
+#: The actors that do not preempt a running process when they wake up. When the CPU is busy, they are scheduled later
+#: and process larger batches. The raft actor is not included, so that client work does not delay heartbeats
 #: (docs/decisions/0091-consensus-runs-first.md).
 _LATER: Final = frozenset(
     {
@@ -60,33 +61,35 @@ _LATER: Final = frozenset(
         ActorRole.AUDIT,
     }
 )
-#: The actors that get only about a third of the normal share of a busy core. Their work, such as logins and copies, is
-#: CPU-intensive and not urgent.
+#: Low-priority actors, which get about a third of the normal CPU share on a busy core. Their work, such as checking
+#: passwords and copying the store, is CPU-intensive but not urgent.
 _LITTLE: Final = frozenset({ActorRole.PASSWORD, ActorRole.SNAPSHOT})
 _LITTLE_NICE: Final = 5
 
-#: These actors carry the heartbeats, so they get the higher priority that `[raft] nice` sets.
+#: These actors are on the heartbeat path, so they run at the higher priority set by `[raft] nice`.
 _FIRST: Final = frozenset({ActorRole.RAFT, ActorRole.PEER_TLS})
 
-#: The actors that copy the data of every log entry.
+#: The actors that copy the payload of every log entry.
 _CARRY_ENTRIES: Final = frozenset({ActorRole.RAFT, ActorRole.WAL, ActorRole.APPLY, ActorRole.WATCH})
 
-#: How long an actor may skip unchanged reports, as a fraction of the supervisor's timeout for stuck actors.
+#: How long an actor may go without reporting when nothing has changed, as a fraction of the supervisor's timeout for
+#: stuck actors.
 _QUIET_SHARE: Final = 0.15
 
-#: The garbage collection threshold. Python's default of 700 would trigger a collection in every list or large batch.
+#: The garbage collection threshold. Python's default of 700 would trigger a collection for every list request or large
+#: batch.
 _YOUNG_OBJECTS_MAX: Final = 5_000
 
-#: An actor that could not read a file restarts after this long, because the error may be temporary.
+#: How long to wait before restarting an actor that failed to read a file, since the error may be transient.
 _READ_AGAIN_SECONDS: Final = 1.0
 
-#: How long a stopping actor waits for its last messages to be sent.
+#: How long an actor waits at shutdown for its remaining messages to be sent.
 _LINGER_MS: Final = 200
 
 
 @dataclass(frozen=True, slots=True)
 class ActorSetting:
-    """The configuration and resources from which an actor is built."""
+    """The configuration and resources needed to build an actor."""
 
     config: Config
     clock: Clock
@@ -109,7 +112,7 @@ def _parts(module: ModuleType) -> tuple[UnionDecoder, Neighbours, Build]:
 
 
 def _shortest_silence(limits: SupervisorConfig) -> float:
-    """Return the shortest timeout after which a silent actor counts as stuck."""
+    """Return the shortest timeout after which an unresponsive actor is considered stuck."""
     return min(
         limits.silent_seconds_max,
         limits.wal_silent_seconds_max,
@@ -119,12 +122,13 @@ def _shortest_silence(limits: SupervisorConfig) -> float:
 
 
 def run_actor(config: Config, address: Address, incarnation: int) -> int:
-    """Run one actor until it stops; return the exit code of the process."""
-    # Ctrl-C reaches the whole process group, but the supervisor must control the order of the shutdown.
+    """Run an actor until it stops, and return the process exit code."""
+    # Ignore these signals. Ctrl-C is delivered to the whole process group, but the supervisor must control the shutdown
+    # order.
     signal.signal(signal.SIGINT, signal.SIG_IGN)
     signal.signal(signal.SIGTERM, signal.SIG_IGN)
     if address.role in _LATER:
-        # This must happen before ZeroMQ starts its threads, so that they inherit the policy.
+        # Set the scheduling policy before ZeroMQ starts its threads, so that they inherit it.
         let_others_go_first()
     if address.role in _LITTLE:
         os.nice(_LITTLE_NICE)
@@ -132,7 +136,7 @@ def run_actor(config: Config, address: Address, incarnation: int) -> int:
         reuse_large_buffers()
     telemetry.configure(config, actor=str(address))
     if address.role in _FIRST:
-        # Priorities are per thread, so this must also happen before ZeroMQ starts its threads.
+        # Priorities are per thread, so raise the priority before ZeroMQ starts its threads.
         raise_priority(config.raft.nice)
     log: structlog.stdlib.BoundLogger = structlog.get_logger()
     context = zmq.Context(io_threads=1)
@@ -184,14 +188,14 @@ def _exit_code_after(error: OSError) -> ExitCode:
     if isinstance(error, ReadFailed):
         time.sleep(_READ_AGAIN_SECONDS)
         return ExitCode.RESTORE
-    # Running out of descriptors means too many clients, and is not a disk failure.
+    # Running out of file descriptors indicates too many clients, not a disk failure.
     return ExitCode.FAILED if error.errno in (errno.EMFILE, errno.ENFILE) else ExitCode.DISK
 
 
 def _close(
     actor: Actor | None, mailbox: ZmqMailbox | None, context: zmq.Context[zmq.Socket[bytes]]
 ) -> None:
-    """Close the actor's resources. After a clean stop, allow a moment for the last messages to be sent."""
+    """Close the actor's resources. After a clean shutdown, wait briefly for pending messages to be sent."""
     linger_ms = 0 if actor is None or actor.is_running else _LINGER_MS
     if actor is not None:
         actor.close()

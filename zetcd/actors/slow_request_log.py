@@ -1,4 +1,4 @@
-"""Logs slow requests with etcd's messages and fields."""
+"""Logs slow requests using the same messages and fields as etcd."""
 
 from __future__ import annotations
 
@@ -21,12 +21,12 @@ from zetcd.messages.request_text import operation_name, request_text
 _BATCH_DECODER: Final = decoder_of(ProposalBatch)
 #: The maximum number of requests that are logged for a slow batch.
 _SHOWN_MAX: Final = 10
-#: etcd's text for an unknown client address.
+#: The placeholder that etcd logs when the client address is unknown.
 _NO_REMOTE: Final = "No remote client info."
 
 
 def slow_request_seconds(config: Config) -> float:
-    """Return how long a request may take before a gateway logs it."""
+    """Return the duration above which a gateway logs a request as slow."""
     return min(config.warning_apply_duration, config.warning_unary_request_duration)
 
 
@@ -55,7 +55,7 @@ def say_slow_apply(
 
 
 class SlowRequestLog:
-    """Logs one gateway's slow requests."""
+    """Logs the slow requests handled by a gateway."""
 
     def __init__(self, config: Config, remote_of: Callable[[int], str]) -> None:
         """``remote_of`` returns the client address of a request, or an empty string if it is unknown."""

@@ -1,8 +1,8 @@
-"""Runs a member's bulk work off the request path: checkpoints, snapshots and comparisons.
+"""Handles checkpoints, snapshots and store comparisons, keeping this bulk work off the request path.
 
-The actor also runs automatic compaction, and forecasts when the store will be full. It only reads the store, which the
-apply actor writes. All work runs in slices, so that messages are answered in between. Like the wal actor, it may block
-on the disk.
+The snapshot actor also runs automatic compaction and forecasts when the store will be full. It has read-only access to
+the store; all writes are made by the apply actor. Work is split into short slices, so that messages can be handled in
+between. Like the wal actor, it is allowed to block on disk I/O.
 """
 
 from __future__ import annotations
@@ -92,7 +92,7 @@ def neighbours(config: Config, _instance: int) -> tuple[Address, ...]:
 
 
 class SnapshotActor(Actor):
-    """Drives the parts in `zetcd.actors.snapshot`, such as checkpoints, transfers, comparisons and scrubbing."""
+    """Runs the jobs in `zetcd.actors.snapshot`, such as checkpoints, transfers, comparisons and scrubbing."""
 
     def __init__(  # noqa: PLR0913 - one each for what it uses
         self,
@@ -109,20 +109,20 @@ class SnapshotActor(Actor):
         removals: GradualFileSystem | None = None,
         is_scrubbing: bool = False,
     ) -> None:
-        """Start without a store, because the apply actor may be about to rebuild it.
+        """Initialize the actor without opening the store, since the apply actor may be about to rebuild it.
 
         Args:
-            setting: This process's setting.
-            rng: Adds jitter to the times of comparisons.
-            files: The checkpoints.
-            open_store: Returns None as long as there is no store.
-            listener: Receives the peers' requests for checkpoints.
+            setting: The actor's configuration and resources.
+            rng: Used to add jitter to the store comparison schedule.
+            files: The checkpoint files.
+            open_store: Opens the store, or returns None if it does not exist yet.
+            listener: Receives checkpoint requests from peers.
             fetcher: Fetches checkpoints from peers.
-            lanes: The peer port connections of the listener and the fetcher.
-            old_port: Opens or closes the port for members of 0.1.0.
-            pauses: The pauses between the steps of checkpoints.
-            removals: The file system of ``files``, if it frees blocks in steps.
-            is_scrubbing: Whether to search the files for damage.
+            lanes: The peer port connections used by the listener and the fetcher.
+            old_port: Opens or closes the snapshot port used by members running 0.1.0.
+            pauses: The checkpointer's polling and retry intervals.
+            removals: The file system used by ``files``, if it frees disk blocks gradually.
+            is_scrubbing: Whether to scan the member's files for damage.
         """
         super().__init__(setting.mailbox, setting.clock)
         config, clock, incarnation = setting.config, setting.clock, setting.mailbox.incarnation
@@ -200,7 +200,7 @@ class SnapshotActor(Actor):
             parts.old_port_part(self._transfer, old_port),
             *parts.disk_parts(Path(setting.config.disk_store_dir()), removals),
             parts.scrubber_part(self._scrubber, store, self.clock),
-            # The store comes after its readers, so that it is closed last.
+            # List the store after the parts that read from it, so that it is closed last.
             store.as_part(),
             # These messages can be ignored, because each part retries its own lost proposals.
             Part({ActorGone: ignore, ProposeRefused: ignore}),
@@ -219,7 +219,7 @@ class SnapshotActor(Actor):
 
 
 def build(setting: ActorSetting) -> tuple[Actor, Sequence[Pollable]]:
-    """Remove the partial files of an earlier process, and build the actor."""
+    """Delete any partial files left by a previous process, and build the actor."""
     config = setting.config
     filesystem = GradualFileSystem()
     files = CheckpointFiles(filesystem, config.snapshot_dir(), config.cluster_id())

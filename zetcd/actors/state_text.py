@@ -1,6 +1,6 @@
-"""Derives the facts that `zetcd status` prints from an actor's typed state.
+"""Converts an actor's typed state into the key-value pairs that `zetcd status` prints.
 
-These keys and values must not change, because scripts read them, as do the archivers and replicators of earlier
+The keys and values must remain stable, because they are read by scripts and by archivers and replicators from earlier
 releases.
 """
 
@@ -22,13 +22,13 @@ _Facts = Iterator[tuple[str, object]]
 
 
 def facts_of(state: ActorState | None, *statistics: tuple[str, str]) -> tuple[tuple[str, str], ...]:
-    """Return the sorted facts of ``state``, together with ``statistics`` that are for display only."""
+    """Return ``state`` as sorted key-value pairs, merged with the display-only ``statistics``."""
     facts = dict(statistics) | {key: str(value) for key, value in _facts(state)}
     return tuple(sorted(facts.items()))
 
 
 def role_facts(role: ClusterRole) -> dict[str, str]:
-    """Return the facts that describe a cluster's role."""
+    """Return the status fields that describe a cluster's role."""
     return {
         "peer": f"{role.peer:x}",
         "phase": role.phase.name.lower(),

@@ -1,4 +1,4 @@
-"""Reads past revisions for the watch hub, using one read transaction per turn."""
+"""Reads past revisions for the watch hub, using one read transaction per event loop iteration."""
 
 from __future__ import annotations
 
@@ -12,9 +12,9 @@ from zetcd.core.mvcc.view import View
 from zetcd.messages.kv import Event, KeyValue
 from zetcd.messages.node import RevisionEvents
 
-#: The maximum number of events in one store read. The hub may stop reading earlier.
+#: The maximum number of events read from the store at a time. The hub may stop before reaching this limit.
 _SLICE_EVENTS_MAX: Final = 1_000
-#: The maximum number of bytes in one store read.
+#: The maximum number of bytes read from the store at a time.
 _SLICE_BYTES_MAX: Final = 1024 * 1024
 #: A revision that exceeds either of these limits is read in parts.
 _LARGE_EVENTS: Final = 4_096
@@ -22,9 +22,9 @@ _LARGE_BYTES: Final = 4 * 1024 * 1024
 
 
 class StoredRevisions:
-    """Implements `zetcd.core.watch.past_revisions.PastRevisions` with the store's tables.
+    """Implements `zetcd.core.watch.past_revisions.PastRevisions` on top of the store's tables.
 
-    Invariant: a read transaction is open only between the first read of a turn and `release`.
+    Invariant: a read transaction is only open from the first read in an event loop iteration until `release` is called.
     """
 
     def __init__(self) -> None:
@@ -34,16 +34,16 @@ class StoredRevisions:
 
     @property
     def current_revision(self) -> Revision:
-        """Newest revision of the store."""
+        """The store's latest revision."""
         return self._view().state.current_revision
 
     @property
     def compact_revision(self) -> Revision:
-        """The revision of the last compaction. It is 0 or negative if the store was never compacted."""
+        """The revision of the most recent compaction. Zero or negative if the store has never been compacted."""
         return self._view().state.compact_revision
 
     def events(self, from_revision: Revision, to_revision: Revision) -> Iterator[RevisionEvents]:
-        """Yield the revisions of [from_revision, to_revision] that changed anything, ascending."""
+        """Yield each revision in [from_revision, to_revision] that contains changes, in ascending order."""
         position, last = from_revision, min(to_revision, self.current_revision)
         while position <= last:
             revisions, position = read_past_changes(
@@ -62,17 +62,17 @@ class StoredRevisions:
                     return
 
     def part(self, revision: Revision, first: int) -> tuple[list[Event], int | None]:
-        """Return part of a large revision's events, and the position at which to continue."""
+        """Return a slice of the events in a large revision, along with the position to resume from."""
         return read_part(
             self._view(), revision, first, events_max=_LARGE_EVENTS, bytes_max=_SLICE_BYTES_MAX
         )
 
     def get_at(self, key: bytes, revision: Revision) -> KeyValue | None:
-        """Return ``key`` as it was at ``revision``."""
+        """Look up ``key`` as of ``revision``."""
         return self._view().get(key, revision)
 
     def release(self) -> None:
-        """End the read transaction."""
+        """Close the read transaction, if one is open."""
         self._open_view = None
         if self._transaction is not None:
             self._transaction.__exit__(None, None, None)

@@ -1,9 +1,10 @@
-"""Writes the raft actor's entries to disk with group commit, and then sends the attached responses.
+"""Writes the raft actor's entries to disk using group commit, then sends the responses attached to them.
 
-This actor blocks on the log's fdatasync. All writes that arrive meanwhile form the next batch, which takes one pwrite
-and one fdatasync. Responses for other members are then sent to them directly, and responses for the raft actor are sent
-together. The actor must never interpret entries or responses, or retry a failed write. A failure also ends the raft
-actor, which must not continue with entries that may not be durable.
+The wal actor blocks while fdatasync flushes the log. All writes that arrive in the meantime form the next batch, which
+is written with one pwrite and one fdatasync. Responses for other members are then sent to them directly, while
+responses for the raft actor are combined into one message. The wal actor must never interpret entries or responses, and
+must never retry a failed write. If it fails, the raft actor is stopped too, so that it does not continue with entries
+that might not be durable.
 """
 
 from __future__ import annotations
@@ -90,21 +91,21 @@ _Inbox = (
 #: The decoder for the messages that this actor can receive.
 INBOX: Final = UnionDecoder(_Inbox)
 
-#: Maximum overhead of an entry, in addition to its data.
+#: The maximum number of bytes that an entry occupies in addition to its data.
 _ENTRY_OVERHEAD_BYTES: Final = 32
-#: The maximum number of batches whose confirmations are held back. On a follower, the raft actor does not wait for
-#: them.
+#: The maximum number of batches for which acknowledgments can be delayed. On a follower, the raft actor does not wait
+#: for these acknowledgments.
 _HELD_BATCHES_MAX: Final = 64
-#: The maximum time for which a confirmation is held back.
+#: The maximum time by which a write acknowledgment is delayed.
 _HELD_SECONDS: Final = 0.04
-#: All writes that arrive during a sync, which may take seconds, must fit into the next batch, or the log would never
-#: catch up. This limit is higher than the number of writes that the raft actor can have pending.
+#: A sync can take seconds, and all writes that arrive during it must fit in the next batch, or the log would never
+#: catch up. This limit is therefore higher than the number of writes that the raft actor can have pending.
 _MESSAGES_PER_TURN_MAX: Final = 32_768
-#: The interval at which the log's size is reported to the snapshot actor.
+#: How often the log size is reported to the snapshot actor.
 _LOG_SIZE_SECONDS: Final = 1.0
-#: A segment ends at a random offset within its last 1/16.
+#: Each segment is closed at a random offset within the last 1/16 of the configured segment size.
 _STAGGER_SHARE: Final = 16
-#: The number of fdatasync durations that are kept for the statistics in `zetcd status`.
+#: The number of recent fdatasync durations kept for the statistics in `zetcd status`.
 _SAMPLES_MAX: Final = 1_024
 #: As in etcd, an fdatasync that takes longer than this is logged as a warning.
 _SLOW_SYNC_SECONDS: Final = 1.0
@@ -116,7 +117,7 @@ def neighbours(_config: Config, _instance: int) -> tuple[Address, ...]:
 
 
 def build(setting: ActorSetting) -> tuple[Actor, Sequence[Pollable]]:
-    """Recover the log (or create it, at the first start of a new cluster) and build the actor."""
+    """Recover the log, or create it when bootstrapping a new cluster, and build the actor."""
     config = setting.config
     log = structlog.get_logger()
     if config.unsafe_no_fsync:
@@ -174,7 +175,7 @@ def _log_options(config: Config) -> LogOptions:
 def founding_append(config: Config) -> StorageAppend:
     """Return the initial log entries of a new cluster, each of which adds one founding member.
 
-    All founders write the same entries, so they count as committed from the start, as in etcd.
+    All founding members write identical entries, so the entries are treated as committed from the start, as in etcd.
     """
     founders = config.initial_members()
     entries = bootstrap_entries([Member(each.id, each.name, each.peer_urls) for each in founders])
@@ -185,7 +186,8 @@ class WalActor(Actor):
     """Writes and reads the log for the raft actor, and marks checkpoints for the snapshot actor.
 
     Invariants:
-        - Responses are sent in the order of their `StorageAppend`, and only once all preceding writes are durable.
+        - Responses are sent in the same order as the `StorageAppend` messages that carried them, and only after all
+          preceding writes are durable.
         - A segment is deleted only if a durable checkpoint mark covers it, and no retained checkpoint, snapshot
           receiver or archive needs it (`log_release`). Damaged segments are deleted sooner
           (`zetcd.actors.repair.log_repair`).
@@ -203,17 +205,17 @@ class WalActor(Actor):
         release: ReleaseOptions = DEFAULT_RELEASE,
         removals: GradualFileSystem | None = None,
     ) -> None:
-        """Take ownership of a recovered log and of the peer sender.
+        """Take ownership of the recovered log and of the sender used to respond to peers.
 
         Args:
             mailbox: This actor's mailbox.
-            clock: For metrics and intervals.
-            storage: The log.
-            config: Limits.
+            clock: Used for metrics and timers.
+            storage: The recovered log.
+            config: The write-ahead log limits.
             node_id: This member's id.
             sender: Sends responses to other members.
-            release: How much of the log is kept.
-            removals: The file system of the log, if it frees blocks in steps.
+            release: Controls how much of the log is retained.
+            removals: The file system used by the log, if it frees disk blocks gradually.
         """
         super().__init__(mailbox, clock)
         self._node_id = node_id
@@ -225,19 +227,20 @@ class WalActor(Actor):
         self._next_removal = self._removals.wake_at()
         #: The responses that have not been sent to the raft actor yet.
         self._held: list[PeerMessage] = []
-        #: The number of batches that the held responses belong to.
+        #: The number of batches covered by the buffered responses.
         self._held_batches = 0
         self._held_entries = 0
-        #: When the held responses must be sent.
+        #: The deadline for sending the buffered responses.
         self._tell_at = 0.0
         self._storage = storage
         self._releaser = LogReleaser(storage, release)
         self._releaser.poll_archive(clock.now())
         self._format = LogFormat(storage, self._releaser)
         self._repair = LogRepair(storage, self._releaser, clock.now())
-        #: A checkpoint to be marked as soon as the log has reached it.
+        #: A checkpoint that will be marked as soon as the log reaches its index.
         self._mark: SnapshotMetadata | None = None
-        #: The newest mark that was reported to the raft and snapshot actors. It is reported again after a restart.
+        #: The index of the latest checkpoint mark reported to the raft and snapshot actors. The mark is reported again
+        #: after a restart.
         self._told_mark: Index = 0
         self._next_log_size = 0.0
         self._config = config
@@ -257,7 +260,10 @@ class WalActor(Actor):
         self.is_ready = True
 
     def neighbour_started(self, neighbour: Address) -> None:
-        """Send the log's state to a restarted raft actor. Its predecessor's pending writes were never acknowledged."""
+        """Send the log state to a restarted raft actor.
+
+        Pending writes from the previous raft actor can be dropped, because they were never acknowledged.
+        """
         if neighbour == RAFT:
             self._pending.clear()
             self._releaser.raft_started()
@@ -300,7 +306,7 @@ class WalActor(Actor):
         self._connect()
 
     def advance(self, now: float) -> None:
-        """Make one batch durable, send its responses, and then answer the reads that were queued with it."""
+        """Persist one batch, send its responses, and then serve the reads that were queued with it."""
         group, reads = self._take_group()
         if self._mark is not None:
             # Write the mark first, so that it depends only on entries that are already durable.
@@ -331,9 +337,9 @@ class WalActor(Actor):
         return min(max(0.0, min(due, self._next_removal) - now), super().wait_seconds(now))
 
     def _take_group(self) -> tuple[list[StorageAppend], list[LogRead]]:
-        """Dequeue one batch of appends, together with the reads between them. At least one append is taken.
+        """Dequeue a batch of appends and any reads interleaved with them. The first append is always included.
 
-        A read is answered after the appends of its group, so it may see a newer log, but never an older one.
+        Reads are served after all appends in the batch, so a read may see later writes but never misses earlier ones.
         """
         group: list[StorageAppend] = []
         reads: list[LogRead] = []
@@ -351,7 +357,7 @@ class WalActor(Actor):
         return group, reads
 
     def _commit(self, group: Sequence[StorageAppend]) -> None:
-        """Make ``group`` durable with one pwrite and one fdatasync; then release its responses."""
+        """Persist ``group`` with one pwrite and one fdatasync, then send its responses."""
         fsync_us = 0
         entries_count = sum(len(append.entries) for append in group)
         began = self.clock.now()
@@ -380,7 +386,7 @@ class WalActor(Actor):
             self._tell_raft()
 
     def _test_delay_seconds(self, now: float) -> float:
-        """Return the artificial delay for this fdatasync, which is 0 except in tests of slow disks."""
+        """Return the artificial delay to add to this fdatasync. It is nonzero only when testing slow disks."""
         config, delay_ms = self._config, 0
         if now >= self._slow_from:
             delay_ms = config.test_fdatasync_delay_ms
@@ -392,10 +398,11 @@ class WalActor(Actor):
     # --- checkpoints -----------------------------------------------------------------------------
 
     def _take_mark(self, snapshot: SnapshotMetadata) -> list[StorageAppend]:
-        """Return the append that writes a checkpoint's mark, if the log has reached the checkpoint's index.
+        """Return an append that writes the checkpoint mark, provided the log has reached the checkpoint's index.
 
-        The apply actor may be ahead of this log, and the log's entry at that index may still be overwritten. The mark
-        must then wait, because it allows all earlier entries to be released.
+        The apply actor can be ahead of the log on disk, and the entry on disk at the checkpoint's index may still be
+        overwritten. In that case the mark has to be delayed, because writing it allows all earlier entries to be
+        deleted.
         """
         if snapshot.index <= self._storage.snapshot.index:
             self._mark = None
@@ -408,7 +415,7 @@ class WalActor(Actor):
     def _tell_mark(self) -> None:
         """Report a durable checkpoint mark to the raft and snapshot actors.
 
-        They reply with the index up to which the log may be released.
+        The raft and snapshot actors each reply with the index up to which the log can be deleted.
         """
         self._told_mark = self._storage.snapshot.index
         self._next_log_size = 0.0
@@ -432,7 +439,7 @@ class WalActor(Actor):
             self._answer(read, now)
 
     def _recover_again(self) -> None:
-        """Restart together with the raft actor, so that recovery determines how much of the log is still valid."""
+        """Restart this actor and the raft actor, so that recovery can determine how much of the log is valid."""
         self.exit_code, self.is_running = ExitCode.RESTORE, False
 
     def _tell_log_size(self, now: float) -> None:
@@ -457,16 +464,16 @@ class WalActor(Actor):
     # --- responses -------------------------------------------------------------------------------
 
     def _release(self, group: Sequence[StorageAppend]) -> bool:
-        """Send the responses for peers, and buffer those for the raft actor.
+        """Send the responses addressed to peers, and buffer those addressed to the raft actor.
 
-        Return whether the buffered responses are urgent.
+        Return whether the buffered responses must be sent immediately.
 
-        If a write carries a response for another member, this member is a follower, and its raft actor needs the
-        confirmation only for bookkeeping. Any other write is urgent, because a leader or candidate needs the
-        confirmation to count itself towards a quorum.
+        If a write carries a response for a peer, this member is a follower, and its raft actor only needs the
+        acknowledgment for bookkeeping. All other writes are urgent, because a leader or candidate cannot count itself
+        toward the quorum until its own write is acknowledged.
         """
         is_urgent = False
-        # Checkpoint marks are not confirmed here, because the raft actor may not have started yet.
+        # Checkpoint marks are not acknowledged here, because the raft actor may not have started yet.
         asked = [append for append in group if append.responses]
         if not asked:
             return False
@@ -516,10 +523,10 @@ class WalActor(Actor):
 
     def _reply(self, message: Appended | LogReadResp | LivenessAnswer) -> None:
         sent = self.mailbox.send(RAFT, message)
-        assert sent, "raft does not take the answers of its log"
+        assert sent, "failed to send a response to the raft actor"
 
     def shut_down(self, request: Shutdown, now: float) -> None:
-        """Finish the accepted writes, and then stop."""
+        """Finish the pending writes, then stop."""
         self.is_draining = True
         while self._pending:
             self.advance(now)
@@ -528,7 +535,7 @@ class WalActor(Actor):
         self.stop()
 
     def close(self) -> None:
-        """Close the log. This is called even after a failure, so it writes nothing."""
+        """Close the log without writing to it, since this method is also called after a failure."""
         self._storage.close()
         self._sender.close()
 
@@ -559,7 +566,7 @@ class WalActor(Actor):
         )
 
     def facts(self) -> tuple[tuple[str, str], ...]:
-        """Return the log's size and the statistics of the last fdatasyncs."""
+        """Return the log size and statistics on recent fdatasync calls."""
         storage = self._storage
         times = sorted(self._fsync_us) or [0]
         sizes = self._batch_entries or [0]

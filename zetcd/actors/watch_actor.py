@@ -1,10 +1,10 @@
 """Connects the watch hub to the apply actor, the gateways and the store.
 
-Only the hub decides which watcher receives which event. The actor must never wait while it holds a read transaction,
-because a stopped reader would prevent the store's pages from being reused.
+The hub alone decides which events each watcher receives. The watch actor must never block while it has a read
+transaction open, because a stalled reader prevents the store's pages from being reused.
 
-Each turn handles the incoming messages, runs one bounded turn of the hub, sends the deliveries to the gateways, and
-ends any read transaction.
+In each event loop iteration, the actor handles incoming messages, lets the hub do a bounded amount of work, sends the
+resulting deliveries to the gateways, and closes any open read transaction.
 """
 
 from __future__ import annotations
@@ -62,10 +62,11 @@ _Inbox = (
 #: The decoder for the messages that this actor can receive.
 INBOX: Final = UnionDecoder(_Inbox)
 
-#: Interval between attempts to open the store, until the apply actor has created it.
+#: How often to retry opening the store while waiting for the apply actor to create it.
 _STORE_RETRY_SECONDS: Final = 0.05
-#: The maximum number of messages that are queued until the store opens, which is enough for a restart of the apply
-#: actor. If it is exceeded, this actor exits and is restarted, and the gateways register their streams again.
+#: The maximum number of messages to queue while waiting for the store to open. This is enough to cover a restart of the
+#: apply actor. If the limit is exceeded, the watch actor exits and is restarted, and the gateways register their
+#: streams again.
 _MESSAGES_WAITING_MAX: Final = 65_536
 
 
@@ -75,11 +76,11 @@ def neighbours(config: Config, _instance: int) -> tuple[Address, ...]:
 
 
 def watch_options(config: Config) -> WatchOptions:
-    """Return the hub's options, taken from the configuration."""
+    """Build the watch hub's options from the configuration."""
     watch = config.watch
     return WatchOptions(
         progress_interval=config.watch_progress_notify_interval,
-        # As in etcd, this is the request limit plus 512 KiB for gRPC's overhead.
+        # As in etcd, this is the request size limit plus 512 KiB for gRPC overhead.
         fragment_bytes=config.max_request_bytes + 512 * 1024,
         response_bytes_max=watch.response_bytes_max,
         sync_watchers_max=watch.sync_watchers_max,
@@ -94,9 +95,10 @@ def watch_options(config: Config) -> WatchOptions:
 
 
 class WatchActor(Actor):
-    """Distributes one member's events to its watchers.
+    """Distributes events to the watchers on this member.
 
-    Messages are queued until the store is open. The apply actor creates the store, and may rebuild it on a restart.
+    Messages are queued until the store has been opened, because the apply actor has to create the store first and may
+    rebuild it after a restart.
     """
 
     def __init__(
@@ -115,22 +117,25 @@ class WatchActor(Actor):
         self._hub = Hub(self._history, rng, options)
         self._open_store = open_store
         self._close_store = close_store
-        #: When to open the store, or infinity until the apply actor has reported that the store is valid.
+        #: The time of the next attempt to open the store. Set to infinity until the apply actor reports that the store
+        #: is valid.
         self._open_store_at = float("inf")
         self._waiting: deque[tuple[Address, Message]] = deque()
-        #: Deliveries that the mailbox refused. A gateway gets no new deliveries until these are sent.
+        #: Deliveries that the mailbox could not accept. They must be sent before any new deliveries to the same
+        #: gateway.
         self._refused: dict[int, deque[Delivery]] = {}
         self._gateways: dict[int, Address] = {}
-        #: The unacknowledged bytes for each gateway. ZeroMQ limits only the number of messages, not their size.
+        #: The number of bytes that each gateway has not acknowledged yet. This is tracked here because ZeroMQ only
+        #: limits the number of queued messages, not their size.
         self._untaken: dict[int, int] = {}
-        #: Which actors were told that there are watchers.
+        #: Whether each actor has been told that there are watchers.
         self._told_interest: dict[Address, bool] = {}
 
     def neighbour_started(self, neighbour: Address) -> None:
         self._told_interest.pop(neighbour, None)
         if neighbour == APPLY:
-            # A restarted apply actor may replace an untrusted store file before it sends its first batch. The old file
-            # would then get no more updates.
+            # A restarted apply actor may replace an untrusted store file before sending its first batch, in which case
+            # the old file would no longer be updated.
             self._release_store()
             self._open_store_at = float("inf")
         elif neighbour.role in GATEWAY_ROLES:
@@ -141,7 +146,7 @@ class WatchActor(Actor):
         if type(message) is ActorGone:
             gone = Address(message.role, message.instance)
             is_known = gone in self._gateways.values()
-            # The actor's successor may have sent `Hello` before the supervisor noticed the exit.
+            # The replacement actor may have sent `Hello` before the supervisor noticed that the old one had exited.
             if is_known and self.mailbox.incarnation_of(gone) == message.incarnation:
                 self._forget_gateway(gone)
         elif type(message) is WatchTaken:
@@ -151,10 +156,10 @@ class WatchActor(Actor):
             self._release_store()
             self._open_store_at = now
         elif self._history.backend is None and type(message) is not WatchRegister:
-            # Registrations bypass this queue, which they could overflow. They need no store, and are always a stream's
-            # first message.
+            # Watch registrations bypass this queue because they could overflow it. This is safe because a registration
+            # does not need the store and is always the first message on its stream.
             if len(self._waiting) >= _MESSAGES_WAITING_MAX:
-                raise RequestTooManyRequests("too many requests are waiting for the store")
+                raise RequestTooManyRequests("too many requests are waiting for the store to open")
             self._waiting.append((sender, message))
             if isinstance(message, EventBatch):
                 self._open_store_at = now
@@ -162,7 +167,7 @@ class WatchActor(Actor):
             self._step(sender, message, now)
 
     def advance(self, now: float) -> None:
-        """Run one turn of the hub, and send its deliveries to the gateways."""
+        """Let the hub do a bounded amount of work, and send its output to the gateways."""
         if self._history.backend is None and now >= self._open_store_at:
             self._open(now)
         if self._history.backend is None:
@@ -183,7 +188,7 @@ class WatchActor(Actor):
                 self._told_interest[each] = is_wanted
 
     def wait_seconds(self, now: float) -> float:
-        """Return the seconds until the hub or this actor has something to do."""
+        """Return the number of seconds until the hub or this actor has work to do."""
         if self._history.backend is None:
             return min(max(0.0, self._open_store_at - now), super().wait_seconds(now))
         timer = self._hub.next_timer(now)
@@ -199,7 +204,7 @@ class WatchActor(Actor):
         )
 
     def facts(self) -> tuple[tuple[str, str], ...]:
-        """Return the watcher counts by group, the stream count and the hub's position, for `zetcd status`."""
+        """Return the watcher counts by group, the stream count and the hub's revision, for `zetcd status`."""
         facts = {f"watchers_{name}": count for name, count in self._hub.watchers_count.items()}
         facts["streams"] = self._hub.streams_count
         facts["revision"] = self._hub.revision
@@ -210,14 +215,14 @@ class WatchActor(Actor):
         self._close_store()
 
     def _step(self, sender: Address, message: Message, now: float) -> None:
-        # The inbox decodes no other types, and the base class has handled `Hello` and `Shutdown`.
+        # The inbox does not decode any other types, and the base class has already handled `Hello` and `Shutdown`.
         assert isinstance(
             message, EventBatch | LeaderInfo | WatchForward | WatchRegister | WatchSessionClosed
         )
         self._hub.step(message, gateway=self._number(sender), now=now)
 
     def _open(self, now: float) -> None:
-        """Open the store, continue from its revision, and handle the queued messages."""
+        """Open the store, resume from its current revision, and handle the queued messages."""
         self._history.backend = self._open_store()
         if self._history.backend is None:
             self._open_store_at = now + _STORE_RETRY_SECONDS
@@ -234,7 +239,7 @@ class WatchActor(Actor):
         self._close_store()
 
     def _number(self, address: Address) -> int:
-        """Return the number by which the hub identifies a gateway."""
+        """Return the numeric id that the hub uses for a gateway."""
         number = (address.role << 8) + address.instance
         if address.role in GATEWAY_ROLES:
             self._gateways[number] = address
@@ -248,7 +253,7 @@ class WatchActor(Actor):
         self._waiting = deque(item for item in self._waiting if item[0] != address)
 
     def _make_room(self) -> None:
-        """Tell the hub how much data it may send to each gateway in this turn."""
+        """Tell the hub how much data it may send to each gateway in this event loop iteration."""
         options = self._options
         for number, address in self._gateways.items():
             while (refused := self._refused.get(number)) and self._send(refused[0], address):

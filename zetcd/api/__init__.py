@@ -1,4 +1,4 @@
-"""The description of each API call, shared by client and server.
+"""API call definitions shared by the client and the server.
 
-`zetcdctl` loads this package, so nothing here imports protobuf's library.
+This package must not import the protobuf library, because `zetcdctl` loads it.
 """

@@ -1,6 +1,7 @@
-"""The table of calls: one row for each request that a client can send, with every rule that applies to it.
+"""Defines the API call table, which lists every client request type and the rules that apply to it.
 
-Gateways, the apply actor and the client derive their lists from `CALLS`, so none of them can omit a request.
+The gateways, the apply actor and the client all derive their request lists from `CALLS`, so none of them can miss a
+request type.
 
     >>> CALLS[lease.LeaseKeepAliveRequest].route
     <Route.LESSOR: 4>
@@ -24,47 +25,49 @@ from zetcd.messages.base import Message
 
 
 class Route(Enum):
-    """The component that answers a request."""
+    """The component that handles a request."""
 
-    #: The apply actor answers once the request is committed. Read-only transactions and alarm queries take the
+    #: Handled by the apply actor once the request is committed. Read-only transactions and alarm queries take the
     #: `CONFIRMED` route instead.
     LOG = 1
-    #: The local store answers. A request whose ``serializable`` field is false waits for a read index first.
+    #: Served from the local store. If the request's ``serializable`` field is false, it waits for a read index first.
     STORE = 2
-    #: The local store answers, always after a read index. etcd sends these requests through its log instead.
+    #: Served from the local store, always after waiting for a read index. etcd sends these requests through its log
+    #: instead.
     CONFIRMED = 3
-    #: The leader's lessor.
+    #: Handled by the leader's lessor.
     LESSOR = 4
-    #: The gateway answers from the member table that it received from the apply actor.
+    #: Served by the gateway, using the member table that it received from the apply actor.
     MEMBER_TABLE = 5
-    #: The leader's raft actor, which decides whether the membership change is allowed.
+    #: Handled by the leader's raft actor, which decides whether the membership change is allowed.
     MEMBER_CHANGE = 6
-    #: The password actor, after a read index.
+    #: Handled by the password actor, after waiting for a read index.
     LOGIN = 7
-    #: Another actor of this member.
+    #: Handled by another actor on this member.
     MAINTENANCE = 8
-    #: The apply actor answers. A fence is stored outside the log entry's list of requests, so that earlier versions
-    #: skip it.
+    #: Handled by the apply actor. Fences are stored outside the log entry's request list, so that older versions skip
+    #: them.
     FENCE = 9
 
 
 class Permitted(Enum):
-    """Who may send a request, while authentication is on."""
+    """Specifies who may send a request when authentication is enabled."""
 
-    #: Anybody, including a caller who has not logged in.
+    #: Anyone, including unauthenticated callers.
     ANYBODY = 1
-    #: Every user.
+    #: Any authenticated user.
     USER = 2
-    #: Users with the role root.
+    #: Users with the root role.
     ADMIN = 3
     #: Permission depends on the request's fields, and is checked in `zetcd.core.auth.rules`.
     BY_CHECK = 4
 
 
 class Authorized(Enum):
-    """Where the caller's permission is checked, while authentication is on."""
+    """Specifies where the caller's permissions are checked when authentication is enabled."""
 
-    #: Checked in the same transaction that serves the read. A login needs no identity, so it may carry a stale token.
+    #: Checked in the same transaction that serves the read. Login requests do not require an identity, so they may
+    #: carry a stale token.
     WHEN_READ = 1
     #: Checked by the apply actor or the leader. The gateway makes only a preliminary check, which ignores the keys
     #: attached to leases.
@@ -74,37 +77,37 @@ class Authorized(Enum):
 
 
 class Counted(Enum):
-    """The rate limits that a request counts towards."""
+    """The rate limits that a request counts against."""
 
-    #: The limits of the user, and of the prefixes of the request's keys.
+    #: Counts against the user's limit and the prefix limits that cover the request's keys.
     KEYS = 1
-    #: The user's limit.
+    #: Counts against the user's limit.
     USER = 2
-    #: The user's limit, unless the user is an administrator.
+    #: Counts against the user's limit, unless the user is an administrator.
     UNLESS_ADMIN = 3
-    #: The user's limit. The lease's owner is exempt, because granting the lease was already counted.
+    #: Counts against the user's limit. The lease owner is exempt, because the lease grant was already counted.
     UNLESS_OWNER = 4
-    #: The special rule for lease renewals and fences; see `zetcd.gateway.auth.limits`.
+    #: Uses the special rule for lease renewals and fences; see `zetcd.gateway.auth.limits`.
     RENEWAL = 5
-    #: No limit, because the caller is not known yet. The password actor's queue limits logins instead.
+    #: Not rate limited, because the caller is not known yet. Logins are limited by the password actor's queue instead.
     LOGIN = 6
 
 
 class Audited(Enum):
-    """When a request is written to the audit log. Refused requests are always logged."""
+    """Specifies when a request is written to the audit log. Rejected requests are always logged."""
 
     #: Only a sample of the successful requests is logged.
     READ = 1
-    #: Always logged, with the revision that the request created.
+    #: Always logged, along with the revision created by the request.
     WRITE = 2
     #: Always logged.
     ALWAYS = 3
-    #: Always logged, even when other lines are dropped.
+    #: Always logged, even when other audit lines are being dropped.
     VITAL = 4
 
 
 class Repeated(Enum):
-    """Whether a client sends a request again after its answer was lost."""
+    """Specifies whether a client retries a request if the response is lost."""
 
     #: Never retried, because the request's outcome is unknown.
     NEVER = 1
@@ -115,43 +118,45 @@ class Repeated(Enum):
 
 
 class Forbidden(Enum):
-    """Which alarms forbid a request that goes through the log."""
+    """Specifies which alarms block a request that goes through the Raft log."""
 
-    #: No alarm forbids the request.
+    #: Not blocked by any alarm.
     NEVER = 1
-    #: Forbidden by CORRUPT.
+    #: Blocked by the CORRUPT alarm.
     IF_CORRUPT = 2
-    #: Forbidden by CORRUPT and by NOSPACE. NOSPACE forbids a transaction only if it has a put.
+    #: Blocked by the CORRUPT and NOSPACE alarms. NOSPACE blocks a transaction only if it contains a put.
     IF_CORRUPT_OR_FULL = 3
 
 
 class Row(Struct, frozen=True):
-    """The rules for one call. The defaults are the strictest ones, which apply to administrative changes."""
+    """The rules for one API call. Each field defaults to the strictest rule, as used for administrative changes."""
 
     request: type[Message]
     response: type[Message]
     #: The call's gRPC method, or "" if it has none or the method is listed in `COMPOSED`.
     grpc_path: str = ""
-    #: The call's paths in the JSON gateway, all of which take POST.
+    #: The call's URL paths in the JSON gateway. All of them use the POST method.
     json_paths: tuple[str, ...] = ()
     route: Route = Route.LOG
     permitted: Permitted = Permitted.ADMIN
     authorized: Authorized = Authorized.FIRST
     counted: Counted = Counted.UNLESS_ADMIN
-    #: Returns the key that selects the prefix limits for `Counted.KEYS`. A transaction uses all of its keys.
+    #: Returns the key that determines which prefix limits apply under `Counted.KEYS`. For a transaction, all of its
+    #: keys are used.
     key_of: Callable[[Any], bytes] = attrgetter("key")
     audited: Audited = Audited.VITAL
-    #: The fields in the call's audit line, as ``field`` or ``field:name in the line``. Never list a value or a secret.
+    #: The request fields to include in the audit log, as ``field`` or ``field:name in the line``. Never include stored
+    #: values or secrets.
     shown: tuple[str, ...] = ()
     repeated: Repeated = Repeated.NEVER
     forbidden: Forbidden = Forbidden.NEVER
-    #: Whether a client delays this call while a fence is pending. A serializable range is never delayed.
+    #: Whether the client delays this call while a fence is pending. Serializable range requests are never delayed.
     waits_for_fence: bool = True
-    #: Whether the call asks a member about itself. A member answers such calls in every state, even as a learner.
+    #: Whether the call queries the member's own status. A member serves these calls in any state, even as a learner.
     is_status: bool = False
-    #: Whether a learner serves this call over the etcd API, although it is neither a status call nor serializable.
+    #: Whether a learner serves this call over the etcd API even though it is not a status call or a serializable read.
     is_for_learners: bool = False
-    #: Whether the call is served by a standby, and by a primary that is paused for a cutover. Both also serve
+    #: Whether the call is allowed on a standby and on a primary that is paused for a cutover. Both also serve
     #: serializable reads.
     is_for_standbys: bool = False
 
@@ -199,7 +204,7 @@ _ROWS: Final = (
         ("/v3/lease/keepalive",), counted=Counted.RENEWAL, waits_for_fence=False, is_for_standbys=False),
     _lease_read(lease.LeaseTimeToLiveRequest, lease.LeaseTimeToLiveResponse, "/etcdserverpb.Lease/LeaseTimeToLive",
         ("/v3/lease/timetolive", "/v3/kv/lease/timetolive")),
-    # While it lists the leases, the gateway also checks that the caller may read all of their keys.
+    # When listing leases, the gateway also checks that the caller has read access to all attached keys.
     _read(lease.LeaseLeasesRequest, lease.LeaseLeasesResponse, "/etcdserverpb.Lease/LeaseLeases",
         ("/v3/lease/leases", "/v3/kv/lease/leases")),
 
@@ -218,7 +223,8 @@ _ROWS: Final = (
     # Maintenance.
     _status(cluster.StatusRequest, cluster.StatusResponse, "/etcdserverpb.Maintenance/Status",
         ("/v3/maintenance/status",), waits_for_fence=False),
-    # Public, like /health and /metrics, because nobody can log in without a quorum. Its HTTP path is /health/cluster.
+    # This call is public, like /health and /metrics, because users cannot log in without a quorum. Its HTTP path is
+    # /health/cluster.
     _status(cluster.HealthRequest, cluster.HealthResponse, "/zetcdpb.Health/Verdict",
         permitted=Permitted.ANYBODY, waits_for_fence=False),
     Row(cluster.AlarmRequest, cluster.AlarmResponse, "/etcdserverpb.Maintenance/Alarm", ("/v3/maintenance/alarm",),
@@ -235,12 +241,12 @@ _ROWS: Final = (
         ("/v3/maintenance/downgrade",), shown=("action", "version")),
     # Clients never send this request. A gateway proposes it in place of the one above.
     Row(cluster.ClusterVersionRequest, cluster.DowngradeResponse, shown=("log_version", "is_downgrade")),
-    # A standby sends this call to pause its primary and take over. The native protocol does not offer it.
+    # A standby uses this call to pause its primary and take over. It is not available over the native protocol.
     Row(standby.SwitchRequest, standby.SwitchResponse, "/zetcdpb.Standby/Switch", ("/v3/zetcd/switch",),
         shown=("action", "attempt", "peer"), is_for_standbys=True),
     _admin_read(standby.ClusterRoleRequest, standby.ClusterRoleResponse, "/zetcdpb.Standby/ClusterRole"),
     _admin_read(standby.GrantedTTLsRequest, standby.GrantedTTLsResponse, "/zetcdpb.Standby/GrantedTTLs"),
-    # Like a snapshot, the answer has password hashes, so the call is always audited.
+    # This call is always audited because its response, like a snapshot, contains password hashes.
     _admin_read(standby.UsersRequest, standby.UsersResponse, "/zetcdpb.Standby/Users", audited=Audited.ALWAYS),
 
     # Users and roles.
@@ -298,8 +304,8 @@ _ROWS: Final = (
     Row(limits.BudgetLimitSetRequest, limits.LimitSetResponse),
     _admin_read(limits.LimitListRequest, limits.LimitListResponse, "/zetcdpb.Limits/LimitList",
         ("/v3/zetcd/limitlist",), repeated=Repeated.NEVER),
-    # This call is not treated as a status call, because it reports on other members. Also, a member that is
-    # replaying its log may not know yet that users exist.
+    # This is not treated as a status call, because it reports on other members, and because a member that is still
+    # replaying its log may not know that any users exist.
     _admin_read(top.TopRequest, top.TopResponse, "/zetcdpb.Limits/Top", ("/v3/zetcd/top",),
         route=Route.MAINTENANCE, authorized=Authorized.FIRST, waits_for_fence=False, is_for_learners=True),
 )
@@ -308,7 +314,7 @@ _ROWS: Final = (
 #: Maps each request type to its row.
 CALLS: Final[Mapping[type[Message], Row]] = {row.request: row for row in _ROWS}
 
-#: The etcd methods that a gateway composes from other requests, with their JSON paths.
+#: The etcd methods that the gateway implements on top of other requests, mapped to their JSON paths.
 COMPOSED: Final[Mapping[str, tuple[str, ...]]] = {
     "/etcdserverpb.KV/RangeStream": (),
     "/etcdserverpb.Watch/Watch": ("/v3/watch",),
@@ -330,7 +336,7 @@ JSON_PATHS: Final = {
 
 
 def kinds_with(*rules: Enum) -> frozenset[type[Message]]:
-    """Return the requests whose row has one of these rules."""
+    """Return the request types that match any of the given rules."""
     return frozenset([row.request for rule in rules for row in _ROWS if rule in astuple(row)])
 
 

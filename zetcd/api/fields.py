@@ -1,7 +1,7 @@
-"""The protobuf field numbers of our structs, shared by client and server.
+"""Maps our struct fields to protobuf field numbers, for both the client and the server.
 
-Our structs have the fields of etcd's messages in etcd's order, so the number of a field is its position.
-The exceptions are in the table below.
+Our structs declare the same fields as etcd's messages, in the same order, so a field's number is its position. The
+table below lists the exceptions.
 
     >>> [(each.name, each.number) for each in fields_of(ResponseHeader)]
     [('revision', 3), ('raft_term', 4)]
@@ -22,7 +22,8 @@ from zetcd.messages.kv import ResponseHeader
 from zetcd.messages.lease import LeaseLeasesResponse
 from zetcd.messages.watch import WatchCreateRequest, WatchResponse
 
-#: Field numbers for structs whose numbers differ from their positions. Unlisted fields are not sent in protobuf.
+#: Explicit field numbers for structs in which the numbers do not match the field positions. Fields that are not listed
+#: are omitted from the protobuf message.
 _NUMBERS: Final[dict[type[Message], dict[str, int]]] = {
     ResponseHeader: {"revision": 3, "raft_term": 4},
     Member: {"id": 1, "name": 2, "peer_urls": 3, "client_urls": 4, "is_learner": 5},
@@ -41,7 +42,7 @@ _NUMBERS: Final[dict[type[Message], dict[str, int]]] = {
         "watch_id": 7,
         "fragment": 8,
     },
-    # This field is zetcd's own. Its number is far above any that etcd is likely to add.
+    # This field is a zetcd extension. Its number is much higher than any that etcd is likely to use.
     DowngradeResponse: {"header": 1, "is_enabled": 100},
     WatchResponse: {
         "header": 1,
@@ -59,15 +60,15 @@ _WRAPPED: Final = frozenset({(UserAddRequest, "no_password"), (LeaseLeasesRespon
 
 
 class Field(Struct, frozen=True):
-    """The protobuf description of one field of a struct."""
+    """Describes how a struct field is represented in protobuf."""
 
     name: str
-    #: The field number, or 0 if the field is not in protobuf.
+    #: The field number, or 0 if the field is not part of the protobuf message.
     number: int
     #: The field's type, or its item type if it is repeated.
     hint: object
     is_repeated: bool
-    #: Whether the field holds either a message or None.
+    #: Whether the field is a message that may be None.
     is_optional: bool
     is_unsigned: bool
     is_wrapped: bool
@@ -96,5 +97,5 @@ def fields_of(kind: type[Message]) -> tuple[Field, ...]:
 
 
 def is_message(hint: object) -> TypeGuard[type[Message]]:
-    """Return whether the type of a field is one of our structs."""
+    """Return whether a field's type is one of our message structs."""
     return isinstance(hint, type) and issubclass(hint, Message)

@@ -1,7 +1,7 @@
 """Encodes and decodes our structs as protobuf, using the field numbers from `zetcd.api.fields`.
 
-The client uses this module for its requests and responses, and a gateway for all responses that contain no keys.
-Avoiding the protobuf library makes a command start 40 ms sooner.
+The client uses this module for its requests and responses. Gateways use it for all responses that contain no keys.
+Avoiding the protobuf library cuts command startup time by 40 ms.
 """
 
 from __future__ import annotations
@@ -45,7 +45,7 @@ _OPERATIONS: Final[dict[type[Message], int]] = {
 _RESPONSE_OPERATIONS: Final[dict[int, type[Message]]] = {
     number: kind for kind, number in _OPERATIONS.items() if kind.__name__.endswith("Response")
 }
-#: The fields of Compare that hold its operand.
+#: Maps each compare target to the field number of its operand in the Compare message.
 _OPERANDS: Final = {
     CompareTarget.VERSION: 4,
     CompareTarget.CREATE: 5,
@@ -68,7 +68,10 @@ def encode(message: Message) -> bytes:
 
 @cache
 def _sent(kind: type[Message]) -> tuple[Field, ...]:
-    """Return the fields that `encode` writes. The header is omitted, because the struct lacks the member's ids."""
+    """Return the fields that `encode` writes.
+
+    The header is omitted, because our struct lacks the cluster and member ids.
+    """
     return tuple(
         [each for each in fields_of(kind) if each.number and each.hint is not ResponseHeader]
     )
@@ -146,7 +149,10 @@ def decode(kind: type[M], data: bytes) -> M:
 
 
 def _key_value(raw: int | bytes) -> KeyValue:
-    """Decode a key-value pair, the bulk of most responses, in a third of the time that `decode` takes."""
+    """Decode a key-value pair.
+
+    Key-value pairs make up the bulk of most responses, and this function is three times as fast as `decode`.
+    """
     found = dict(read_fields(_as_bytes(raw)))
     get = found.get
     return KeyValue(
@@ -164,7 +170,7 @@ class _Plan(NamedTuple):
 
     #: Maps a field number to the field's position in the struct, its reader, and whether it is repeated.
     places: dict[int, tuple[int, Callable[[int | bytes], object], bool]]
-    #: The default values of fields that a message omits.
+    #: The default values for fields that are absent from a message.
     missing: list[object]
 
 
@@ -190,7 +196,7 @@ def _missing(field: Field) -> object:
 
 
 def _reader(field: Field) -> Callable[[int | bytes], object]:
-    """Return the function that converts a raw protobuf value into one value of the field."""
+    """Return a function that converts a single raw protobuf value to the field's type."""
     hint = field.hint
     if field.is_wrapped:
         return _unwrapped
@@ -211,25 +217,25 @@ def _reader(field: Field) -> Callable[[int | bytes], object]:
 
 def _as_bytes(raw: int | bytes) -> bytes:
     if isinstance(raw, int):
-        raise ValueError("a number where bytes are expected")  # noqa: TRY004 - of the message, not the caller
+        raise ValueError("expected bytes, got a number")  # noqa: TRY004 - of the message, not the caller
     return raw
 
 
 def _as_number(raw: int | bytes) -> int:
     if isinstance(raw, bytes):
-        raise ValueError("bytes where a number is expected")  # noqa: TRY004 - as above
+        raise ValueError("expected a number, got bytes")  # noqa: TRY004 - as above
     return raw
 
 
 def _operation(raw: int | bytes) -> Message:
-    """Return the one response that a ResponseOp holds."""
+    """Decode the response contained in a ResponseOp."""
     for number, data in read_fields(_as_bytes(raw)):
         if number in _RESPONSE_OPERATIONS:
             return decode(_RESPONSE_OPERATIONS[number], _as_bytes(data))
-    raise ValueError("an operation without a response")
+    raise ValueError("transaction operation contains no response")
 
 
 def _unwrapped(raw: int | bytes) -> int:
-    """Return the number that is the only field of a message."""
+    """Extract the number from a single-field wrapper message."""
     fields = dict(read_fields(_as_bytes(raw)))
     return signed(_as_number(fields.get(1, 0)))

@@ -1,4 +1,4 @@
-"""Adds up the pages of `SizesRequest`, and keeps only the largest children."""
+"""Aggregates the paginated results of a `SizesRequest`, keeping only the largest children."""
 
 from __future__ import annotations
 
@@ -25,13 +25,13 @@ def _added(one: ChildSize, other: ChildSize) -> ChildSize:
 class Largest:
     """Finds the largest children of a prefix.
 
-    The caller sends `request` and passes the response to `add`, until `request` is None.
+    The caller repeatedly sends `request` and passes the response to `add`, until `request` is None.
     """
 
     def __init__(self, request: SizesRequest, limit: int) -> None:
-        """Start at the first page. The ``limit`` largest children are kept; ``limit`` must be at least 1."""
+        """Start at the first page and track the ``limit`` largest children. ``limit`` must be at least 1."""
         self.request: SizesRequest | None = request
-        #: The total of all children, including those that are not kept.
+        #: The totals across all children, including those that were discarded.
         self.total = ChildSize(request.prefix, is_prefix=True)
         self.child_count = 0
         self._limit = limit
@@ -41,7 +41,7 @@ class Largest:
 
     @property
     def children(self) -> list[ChildSize]:
-        """The kept children, largest first. Those of equal size are in key order."""
+        """The largest children seen so far, in descending order of size. Ties are sorted by key."""
         return self._largest(self._complete + self._last)
 
     def add(self, page: SizesResponse) -> None:

@@ -1,17 +1,18 @@
 """Archives a member's log continuously, and restores from the archive.
 
 How it works
-    ``zetcd backup run`` is a process that runs alongside a member. Once a second it reads new entries from the log on
-    disk, and within ten seconds it uploads the committed entries as an archive segment. ``restore`` makes a data
-    directory from a base backup and the segments after it. ``verify`` does the same and discards the result.
-    `zetcd.core.archive` has the formats and the schedule; `zetcd.commands.backup` has the command lines.
+    ``zetcd backup run`` runs as a separate process alongside a member. It reads new entries from the on-disk log once
+    per second, and uploads committed entries as an archive segment within ten seconds. ``restore`` builds a data
+    directory from a base backup and the subsequent segments. ``verify`` does the same but discards the result.
+    `zetcd.core.archive` defines the formats and the schedule, and `zetcd.commands.backup` defines the command-line
+    interface.
 
 Structure
-    Most commands have a module of the same name. They read and write an archive through `repository`, which uses
-    one of the object stores in `stores`. `archiver` copies the log into the folder that `continuity` and `lines`
-    choose, so that different histories are never mixed. For a restore, `points` resolves a revision, time or mark,
-    and `replay` rebuilds the store as it was at that point.
+    Most commands are implemented in a module of the same name. They access the archive through `repository`, which uses
+    one of the object stores in `stores`. `archiver` copies the log into a folder chosen by `continuity` and `lines`, so
+    that different histories are never mixed. During a restore, `points` resolves a revision, time or mark, and `replay`
+    rebuilds the store as of that point.
 
 Limits
-    A new cluster cannot be restored from a subset of the keys.
+    Restoring only a subset of the keys into a new cluster is not supported.
 """

@@ -1,10 +1,10 @@
-"""Copies one member's log into one archive, a step at a time.
+"""Incrementally copies a member's log to an archive.
 
     log on disk ──► committed entries ──► segments ──► a file beside the log: how much of the log may be deleted
                                      checkpoints ──► base backups
 
-The position to resume from is read from the archive, so a crash loses nothing. `continuity` and `lines` check that the
-archive belongs to this log.
+The archiver reads its resume position from the archive, so nothing is lost if it crashes. `continuity` and `lines`
+verify that the archive belongs to this log.
 """
 
 from __future__ import annotations
@@ -63,7 +63,7 @@ from zetcd.runtime.files.log_tail import LogTail
 
 
 class LogReplaced(NotYet):
-    """The member's log or history was replaced, so a new archiver must take over."""
+    """Raised when the member's log or history has been replaced and a new archiver must take over."""
 
 
 class Archiver:
@@ -84,28 +84,28 @@ class Archiver:
         base_seconds: float = 0.0,
         is_extra: bool = False,
     ) -> None:
-        """Find out where to continue. From then on, the member retains its log until it is archived.
+        """Determine where to resume archiving. From then on, the member retains log entries until they are archived.
 
         Args:
             paths: the member's paths.
-            archive: the folder of its cluster id. A later history gets another one.
-            poll: asks the member for its progress. Polls between two steps also provide timestamps.
-            seconds_max: longest time that an entry waits to be written.
-            segments_kept: newest segments that are not joined yet.
-            waits_for_bases: if False, a step returns while a base backup is being uploaded.
-            base_seconds: the interval of scheduled base backups, or 0 for no schedule.
-            is_extra: the member keeps its log for another archive, so none of it is released.
+            archive: the archive folder for the member's cluster id. Later histories get their own folders.
+            poll: queries the member's progress. Polls made between steps are also used for timestamps.
+            seconds_max: the maximum time that an entry may wait before it is archived.
+            segments_kept: the number of most recent segments to leave unmerged.
+            waits_for_bases: if False, a step returns without waiting for a base backup to finish uploading.
+            base_seconds: the interval between scheduled base backups, or 0 to disable the schedule.
+            is_extra: if True, never release log entries, because the member is retaining them for another archive.
 
         Raises:
-            DataDirMismatch: another process archives this log, or its directory is read-only.
-            ArchiveMismatch: the archive has another history, or another format.
-            NothingToRestore: the member has no checkpoint yet from which its log continues.
-            OSError: log or archive cannot be reached, or it is too early (`NotYet`).
+            DataDirMismatch: another process is archiving this log, or the log directory is read-only.
+            ArchiveMismatch: the archive belongs to a different history or uses a different format.
+            NothingToRestore: the member does not yet have a checkpoint that is contiguous with its log.
+            OSError: the log or the archive is inaccessible, or archiving cannot start yet (`NotYet`).
         """
         self.paths = paths
         self._polls = poll if isinstance(poll, Polls) else None
         self._poll = poll.poll if isinstance(poll, Polls) else poll
-        #: Number of the last poll that has been turned into a timestamp.
+        #: The sequence number of the last poll that was converted to a timestamp.
         self._noted_poll = 0
         self._is_extra = is_extra
         self._seconds_max = seconds_max
@@ -115,26 +115,26 @@ class Archiver:
             OSFileSystem(), str(paths.checkpoint_dir), archive.cluster_id
         )
         self.index: Index = 0
-        #: The last revision that is known to be archived; 0 if none is known.
+        #: The latest revision known to be archived, or 0 if unknown.
         self.revision: Revision = 0
-        #: The last entry that is known to be committed.
+        #: The index of the last entry known to be committed.
         self.committed: Index = 0
         self.seen = Seen()
-        #: How often this archiver has found all previously archived data to be unrestorable.
+        #: The number of times this archiver has found that none of the previously archived data can be restored.
         self.losses = 0
-        #: Whether the last review found two diverging copies of this cluster that are both running.
+        #: Whether the last archive check found two divergent copies of this cluster running at the same time.
         self._is_disputed = False
         self._has_reported_denial = False
-        #: The last entry and the final digest of each segment that needs no more comparison with the log.
+        #: The last index and final digest of each segment that no longer needs to be checked against the log.
         self._compared: set[tuple[Index, str]] = set()
         self._digest = DIGEST_AT_START
         self._timestamps = PendingTimestamps()
-        #: Whether to check, before writing the next segment, if another member is archiving with a different running
+        #: If True, check before writing the next segment whether another member is archiving with a different running
         #: digest.
         self._checks_for_others = False
-        #: When the oldest unarchived entry was first seen; None if there is none.
+        #: The time at which the oldest unarchived entry was first seen, or None if there is no such entry.
         self._waits_since: float | None = None
-        #: How much of the log had been read when the archive was last up to date.
+        #: The number of log bytes that had been read when the archive was last up to date.
         self._done_bytes = 0
         self._open(archive, segments_kept, base_seconds)
 
@@ -154,7 +154,7 @@ class Archiver:
             self._closing = opened.pop_all()
 
     def close(self) -> None:
-        """Close all files. The member keeps retaining its log for the archive."""
+        """Close all files. The member continues to retain log entries that have not been archived."""
         self._closing.close()
 
     def _close_tail(self) -> None:
@@ -162,10 +162,10 @@ class Archiver:
 
     @property
     def log_end(self) -> Index:
-        """The last entry of the log, committed or not."""
+        """The index of the last log entry, whether or not it is committed."""
         return self._tail.index.last_index
 
-    # --- where to continue ---------------------------------------------------------------------------
+    # --- finding the resume position -----------------------------------------------------------------
 
     def _opened(self, low: Index) -> LogTail:
         with ExitStack() as opened:
@@ -193,7 +193,9 @@ class Archiver:
         facts, log = self._facts(), self._tail.index
         is_unstarted = log.life.restored_revision and self.committed < log.first_index
         if is_unstarted and log.hard_state.term <= 1:
-            raise NotYet("archiving begins when the restored member has had a leader: start it")
+            raise NotYet(
+                "archiving cannot begin until the restored cluster has elected a leader: start this member"
+            )
         first.check_store()
         folder = folder_for(first, facts)
         if self._polls is not None and folder.name != facts.folder and folder.line().fork_index:
@@ -207,7 +209,7 @@ class Archiver:
 
     @contextmanager
     def _leaving_another_line(self) -> Iterator[None]:
-        """Move to another folder if a copy of this cluster has written into this one meanwhile."""
+        """Switch to another folder if a different copy of this cluster has written to the current one."""
         try:
             yield
         except AnotherHistory as error:
@@ -219,11 +221,11 @@ class Archiver:
             self._report(folder=folder.name)
             self._report(is_disputed=note_alive(self.archive) or note_alive(folder))
             raise LogReplaced(
-                f"another copy of the cluster writes to {self.archive.name}"
+                f"another copy of the cluster is writing to {self.archive.name}"
             ) from error
 
     def _compare_new_segments(self, contents: Contents) -> None:
-        """Raise `AnotherHistory` if segments from other archivers belong to a different line than this log."""
+        """Raise `AnotherHistory` if segments written by other archivers diverge from this log."""
         new = tuple(e for e in contents.segments if (e.last, e.after) not in self._compared)
         with suppress(ArchiveAhead):
             if new:
@@ -231,16 +233,16 @@ class Archiver:
             self._compared = {(each.last, each.after) for each in contents.segments}
 
     def _begin(self) -> None:
-        """Continue where the archive ends, or start again from a base backup."""
+        """Resume from the end of the archive, or start over with a base backup."""
         if self._history and not claim(self.archive, self._history):
-            raise LogReplaced("another history has taken the archive's folder")
+            raise LogReplaced("the archive folder has been claimed by a different cluster history")
         contents, facts = self.archive.contents(), self._facts()
         may_have_moved = self.index and has_forked(self.archive.lines(), self._history)
         if may_have_moved and self._chosen(self.archive).name != self.archive.name:
-            raise LogReplaced("the member's line of data is archived in another folder")
+            raise LogReplaced("this member's data is being archived in a different folder")
         compare(self.archive, contents, facts)
         self._compared = {(each.last, each.after) for each in contents.segments}
-        # A forced new cluster gets a new folder, but keeps the log of its old history.
+        # A forcibly recreated cluster gets a new folder, but still has the log from its previous history.
         is_expected = self.archive.is_later_history and not self.index
         if facts.was_archived and not is_expected and not any(routes(contents)):
             self.losses += 1
@@ -252,7 +254,7 @@ class Archiver:
         last = self._end_of(self.archive.contents())
         if last is not None and last.parts and self.archive.keys.seal is None:
             raise ArchiveMismatch(
-                "the archive is encrypted: give its public key with --recipient KEY"
+                "the archive is encrypted: specify its public key with --recipient KEY"
             )
         self._done_bytes = 0
         self.bases.refresh(self.archive.sizes())
@@ -264,9 +266,11 @@ class Archiver:
             self._begin_again(last)
 
     def _end_of(self, contents: Contents) -> Description | None:
-        """Return the newest archive segment and position the log there, or return None if no segment can be continued.
+        """Return the newest archive segment and seek to it in the log.
 
-        Damaged segments are removed and rewritten if the log still has their entries.
+        Return None if there is no segment to resume from.
+
+        Damaged segments are removed and rewritten if their entries are still in the log.
         """
         for segment in sorted(
             contents.segments, key=lambda each: (each.last, each.first), reverse=True
@@ -283,7 +287,7 @@ class Archiver:
         return None
 
     def _begin_again(self, before: Description | None) -> None:
-        """Write a base backup from which the log continues, unless the log begins at the first entry."""
+        """Write a base backup that is contiguous with the log, unless the log still goes back to the first entry."""
         first = self._tail.index.first_index
         if before is not None:
             self._log.error("the archive has a gap", first_entry=before.last + 1)
@@ -295,7 +299,7 @@ class Archiver:
         fitting = [each for each in names if first - 1 <= each.index <= self.committed]
         if not fitting:
             raise NothingToRestore(
-                f"no checkpoint in {self.checkpoints.directory} leads up to entry {first}"
+                f"no checkpoint in {self.checkpoints.directory} covers the log up to entry {first}"
             )
         self.bases.note_written(fitting[0], self.archive.put_base(self.checkpoints, fitting[0]))
         index = fitting[0].index
@@ -315,20 +319,20 @@ class Archiver:
         if not self._is_extra:
             self._hold.write(hold)
 
-    # --- following -----------------------------------------------------------------------------------
+    # --- tailing the log -----------------------------------------------------------------------------
 
     def step(self, now: float, wall_ms: int | None = None, *, is_last: bool = False) -> None:
         """Read the new log entries, and write any segments and base backups that are due.
 
         Args:
             now: monotonic time in seconds.
-            wall_ms: milliseconds since 1970, or None to read the clock.
-            is_last: write everything that is committed.
+            wall_ms: Unix time in milliseconds, or None to use the current time.
+            is_last: if True, archive all committed entries immediately.
 
         Raises:
-            LogReplaced: close this archiver, and make a new one.
-            OSError: log or archive cannot be reached; the next step tries again.
-            ArchiveMismatch, NothingToRestore: as for the constructor.
+            LogReplaced: the caller must close this archiver and create a new one.
+            OSError: the log or the archive is inaccessible. The next step will retry.
+            ArchiveMismatch, NothingToRestore: see the constructor.
         """
         with self._leaving_another_line():
             self._step(now, wall_ms, is_last=is_last)
@@ -356,7 +360,7 @@ class Archiver:
             self.join()
 
     def _note_earlier_polls(self) -> None:
-        """Create timestamps from the polls made while this archiver was waiting, or before it existed."""
+        """Create timestamps from any polls made while this archiver was waiting or before it was created."""
         polls = [] if self._polls is None else self._polls.after(self._noted_poll)
         # Skip the last poll, which belongs to the current step.
         for each in polls[:-1]:
@@ -365,13 +369,13 @@ class Archiver:
                 is_current = seen.has_leader and committed == each.committed
                 self._timestamps.note(each.wall_ms, committed, seen.applied, has_leader=is_current)
             elif self.index:
-                # The member was down or starting, perhaps with another log.
+                # The member was down or starting up, possibly with a different log.
                 self._timestamps.note(each.wall_ms, 0, has_leader=False)
         if polls:
             self._noted_poll = polls[-1].number
 
     def review(self) -> Listed:
-        """List the archive, and repair it if files have gone; raises as `step`."""
+        """List the archive and repair it if files are missing. Raises the same errors as `step`."""
         with self._leaving_another_line():
             found = self._review()
         is_alive = self.seen.has_leader and self.seen.history == self._history
@@ -399,7 +403,9 @@ class Archiver:
         if self._history and not self.archive.is_later_history:
             later = self.archive.of_history(self._history)
             if later.records.history() is not None:
-                raise LogReplaced(f"another member archives this history in {later.name}")
+                raise LogReplaced(
+                    f"another member is archiving this cluster history in {later.name}"
+                )
         sizes = self.archive.sizes()
         self._compare_new_segments(Contents.of(sizes))
         found = listed(self.archive, sizes)
@@ -413,17 +419,20 @@ class Archiver:
         return found
 
     def join(self) -> bool:
-        """Join some small segments, if there are enough of them; return whether more is to be done."""
+        """Merge small segments if enough have accumulated, and return whether more work remains."""
         return self._joiner.step()
 
     def _note(self, seen: Seen) -> None:
-        """Record the member's report. Entries remain committed even if the member stops answering."""
+        """Record the member's reported progress.
+
+        Committed entries stay committed even if the member stops responding.
+        """
         log = self._tail.index
         found = committed_index(log, seen.said, seen.applied)
         self.seen, self.committed = seen, min(max(self.committed, found), log.last_index)
 
     def _follow(self) -> None:
-        """Read the new entries, and start over if the log no longer has the next one."""
+        """Read new log entries, and start over if the next entry to archive is no longer in the log."""
         if not self._hold.is_in_place():
             raise LogReplaced(f"the log in {self.paths.wal_dir} has been replaced or removed")
         try:
@@ -443,7 +452,7 @@ class Archiver:
         history = history_of(self.paths.wal_dir)
         if history != self._history:
             if self._history or not claim(self.archive, history):
-                raise LogReplaced("the member has begun a new history")
+                raise LogReplaced("the member has started a new cluster history")
             self._history = history
 
     def _write_due(self, now: float, *, is_last: bool) -> None:
@@ -470,7 +479,7 @@ class Archiver:
                 self._checks_for_others = False
                 self._share_digest(committed)
             while self.index < committed:
-                # Another member may archive, too. What it has written need not be written again.
+                # Another member may also be archiving. Skip any entries that it has already written.
                 written = self.archive.following(self.index, self._digest)
                 if written is None:
                     self._write(self._tail.entries(self.index + 1, committed + 1, SEGMENT_BYTES))
@@ -484,15 +493,15 @@ class Archiver:
             # The member has already released these entries from its log.
             self._begin()
         except OSError:
-            # Other archivers may write while this one cannot reach the archive.
+            # Other archivers may write to the archive while it is unreachable from here.
             self._checks_for_others = True
             raise
 
     def _share_digest(self, committed: Index) -> None:
-        """Continue after another member's segment that has this log's entries, whatever its running digest is.
+        """Resume after another member's segment if its entries match this log, regardless of its running digest.
 
-        Members that started at different checkpoints have different digests, and would otherwise each archive every
-        entry.
+        Members that started archiving from different checkpoints have different digests. Without this step, each of
+        them would archive every entry.
         """
         low, contents = self._tail.index.first_index, self.archive.contents()
         self._compare_new_segments(contents)
@@ -513,10 +522,12 @@ class Archiver:
         self._advance(description.name, description.after, size)
 
     def _adopt(self, segment: SegmentName) -> None:
-        """Continue after another member's segment. A damaged segment is removed and written again.
+        """Resume after a segment written by another member.
+
+        If the segment is damaged, remove it so that it is rewritten.
 
         Raises:
-            AnotherHistory: its entries are not those of this log.
+            AnotherHistory: the segment's entries do not match this log.
         """
         try:
             self.archive.checked(segment)
@@ -530,7 +541,7 @@ class Archiver:
         self._advance(segment, digest, self.archive.size(segment))
 
     def _advance(self, segment: SegmentName, digest: bytes, size: int) -> None:
-        """Note that a segment is in the archive."""
+        """Record that a segment has been archived."""
         self._compared.add((segment.last, segment.after))
         self._joiner.grown()
         self.bases.grown(segment, size)
@@ -540,7 +551,8 @@ class Archiver:
             self._polls.forget(segment.last)
         self.index, self._digest = segment.last, digest
         self.revision = max(self.revision, *(each.revision for each in timestamps))
-        # Keep the newest segment's entries in the log, to verify later that log and archive share a history.
+        # Retain the newest segment's entries in the log, so that we can verify later that the log and the archive share
+        # the same history.
         self._release(Hold(segment.first - 1, segment.last))
         self._tail.forget(segment.first - 1)
 
@@ -549,7 +561,7 @@ def _hold_of(paths: MemberPaths) -> ArchiveHold:
     """Acquire the hold file that makes the member retain its log. Raises the same errors as `Archiver`."""
     wal_file = min(paths.wal_dir.glob("*.wal"), default=None)
     if wal_file is None:
-        raise NotYet(f"there is no log of a member in {paths.wal_dir}")
+        raise NotYet(f"no write-ahead log found in {paths.wal_dir}")
     try:
         with as_owner_of(wal_file):
             return ArchiveHold(paths.wal_dir)
@@ -557,6 +569,7 @@ def _hold_of(paths: MemberPaths) -> ArchiveHold:
         if error.errno not in (errno.EROFS, errno.EACCES, errno.EPERM):
             raise
         raise DataDirMismatch(
-            f"cannot write {paths.wal_dir / HOLD_NAME} ({error.strerror}), which makes the member keep its log until "
-            "it is archived: mount the data directory read-write, and run this as the member's user or as root"
+            f"cannot write {paths.wal_dir / HOLD_NAME} ({error.strerror}). This file makes the member retain its "
+            "log until it has been archived. Mount the data directory read-write, and run this command as the "
+            "member's user or as root"
         ) from None

@@ -1,6 +1,7 @@
-"""``zetcd backup now``: makes a base backup from an archive's contents, without a member.
+"""``zetcd backup now``: creates a base backup from the archive alone, without involving a member.
 
-The base backup is encrypted with the current keys: the first disk key, and the archive's current recipients.
+The base backup is encrypted with the keys currently in use, namely the first disk key and the archive's current
+recipients.
 """
 
 from __future__ import annotations
@@ -26,20 +27,23 @@ from zetcd.runtime.lmdb.checkpoint import LmdbSource
 from zetcd.runtime.lmdb.defragmentation import DefragmentableStore
 from zetcd.runtime.lmdb.encoded_table import ENCRYPTED_TABLES, EncodedTable
 
-#: Maximum number of records and bytes that one transaction re-encrypts.
+#: The maximum number of records and bytes to re-encrypt per transaction.
 _RECORDS_PER_STEP: Final = 10_000
 _BYTES_PER_STEP: Final = 16 * 1024 * 1024
 
 
 def current_recipients(archive: StoredArchive) -> tuple[str, ...]:
-    """Return the public keys of the newest files. The result is empty if they are unencrypted or record no keys."""
+    """Return the public keys used to encrypt the newest files.
+
+    The result is empty if those files are unencrypted or their keys were not recorded.
+    """
     sizes = archive.sizes()
     periods = archive.records.periods(sizes)
     found = [(each.first - 1, 0, each.keys) for each in periods[-1:]]
     manifests = archive.records.manifests(archive.contents().bases[-2:])
     found += [(base.index, e.written_ms, e.keys) for base, e in manifests.items() if e.keys]
     last = archive.contents().newest
-    # A base backup counts only if no segment follows it.
+    # Consider a base backup only if there is no newer segment.
     recent = [each for each in found if not each[1] or last is None or each[0] >= last.last]
     return max(recent, key=lambda each: each[:2])[2].recipients if recent else ()
 
@@ -47,12 +51,14 @@ def current_recipients(archive: StoredArchive) -> tuple[str, ...]:
 def write_base(
     archive: StoredArchive, point: RestorePoint, scratch: Path | None, progress: Progress
 ) -> tuple[Revision, int]:
-    """Write a base backup for a point on an entry boundary; return its revision and its size.
+    """Write a base backup and return its revision and size. The restore point must be on an entry boundary.
 
     Raises:
-        NotArchived, CorruptArchive, ArchiveMismatch, OSError: as `restore.restore`.
+        NotArchived, CorruptArchive, ArchiveMismatch, OSError: see `restore.restore`.
     """
-    assert point.revision is None, "a revision may be in the middle of an entry"
+    assert point.revision is None, (
+        "the restore point must not be a revision, which could fall in the middle of an entry"
+    )
     archive.check_store()
     with tempfile.TemporaryDirectory(prefix="zetcd-base-", dir=scratch) as name:
         store, compacted = Path(name) / "store", Path(name) / "compacted"
@@ -60,7 +66,7 @@ def write_base(
         with closing(replayed(archive, point, store, progress)) as replay:
             revision, keys = replay.state.current_revision, replay.backend.keys
             if is_renewed := _use_one_key(replay, progress):
-                # Free pages still hold data that is encrypted with the old keys.
+                # Free pages still contain data encrypted with the old keys.
                 compacted.mkdir()
                 replay.backend.copy(compacted)
         if is_renewed:
@@ -74,10 +80,10 @@ def write_base(
 
 
 def convert_for_downgrade(directory: Path, keys: EncryptionKeys | None) -> None:
-    """Convert a store whose replay ended during a downgrade, so that the previous release can read it.
+    """Convert the store to the previous release's format if the replay ended during a downgrade.
 
     Raises:
-        OSError: there is no room for a copy of it.
+        OSError: there is not enough disk space for a copy of the store.
     """
     backend = LmdbBackend(directory, map_bytes=MAP_BYTES_MIN, keys=keys)
     with closing(DefragmentableStore(backend, directory, MAP_BYTES_MIN)) as store:
@@ -93,7 +99,7 @@ def convert_for_downgrade(directory: Path, keys: EncryptionKeys | None) -> None:
 
 
 def _use_one_key(replay: ArchiveReplay, progress: Progress) -> bool:
-    """Re-encrypt all records with the first disk key; return whether any was unencrypted or used another key."""
+    """Re-encrypt all records with the first disk key. Return whether any were unencrypted or used a different key."""
     backend, keys = replay.backend, replay.backend.keys
     with backend.read() as transaction:
         if keys is None or load_encryption_keys(transaction) in ((), (keys.current,)):

@@ -1,10 +1,11 @@
-"""Writes the archiver's base backups when they are due, and records which keys its segments need.
+"""Schedules and writes base backups, and records which encryption keys the archive segments require.
 
-A base backup is a checkpoint of the member, so it needs no secret key. One is written
+A base backup is a copy of one of the member's checkpoints, so no secret key is required to create it. Base backups are
+written in these cases:
 
-* when restoring from the last one would take long: the member's newest checkpoint will do;
-* when the schedule says so, a segment is lost, a restore would need a retired key, or a downgrade is prepared: the
-  member is asked for a new checkpoint (`BaseSchedule.wanted`).
+* Restoring from the previous base backup would take too long. The member's latest checkpoint is used.
+* A scheduled backup is due, a segment has been lost, a restore would require a retired key, or a downgrade is being
+  prepared. A new checkpoint is requested from the member (`BaseSchedule.wanted`).
 """
 
 from __future__ import annotations
@@ -31,22 +32,21 @@ from zetcd.errors import CorruptCheckpoint
 from zetcd.messages.raft import LogEntry
 from zetcd.runtime.files.checkpoints import CheckpointFiles
 
-#: Pause between base backups for the same change of keys. It doubles, because members may disagree for days.
+#: The delay between base backups triggered by the same key change. It doubles each time, because members may use
+#: different keys for days.
 _KEY_PAUSE_SECONDS_MIN: Final = 5.0
 _KEY_PAUSE_SECONDS_MAX: Final = 6 * 3600.0
-#: A running member is reported if it has not started the requested checkpoint within this time.
+#: A failure is reported if a running member does not start the requested checkpoint within this time.
 _CHECKPOINT_SECONDS_MAX: Final = 60.0
-NO_CHECKPOINT: Final = (
-    "the member makes no checkpoint: it must be running version 0.3.0 or later, and have disk space"
-)
-#: Pause after an upload that failed.
+NO_CHECKPOINT: Final = "the member has not started a checkpoint: it must be running version 0.3.0 or later and have free disk space"
+#: The delay before retrying a failed upload.
 _PAUSE_SECONDS: Final = 60.0
 
 
 class BaseUpload:
-    """Uploads one checkpoint at a time. A failure is logged and does not stop the archiving of changes.
+    """Uploads one checkpoint at a time. Failures are logged and do not interrupt log archiving.
 
-    The upload runs in a thread, so that new changes do not wait for it.
+    The upload runs in a separate thread so that it does not delay the archiving of new changes.
     """
 
     def __init__(self, archive: StoredArchive, checkpoints: CheckpointFiles) -> None:
@@ -57,7 +57,7 @@ class BaseUpload:
         self._running: tuple[CheckpointName, Future[int]] | None = None
         self._damaged: CheckpointName | None = None
         self._not_before = 0.0
-        #: Why the last upload failed; empty if it succeeded.
+        #: The error from the last upload, or an empty string if it succeeded.
         self.failure = ""
         self._log: structlog.stdlib.BoundLogger = structlog.get_logger()
 
@@ -67,7 +67,7 @@ class BaseUpload:
         return self._running is not None
 
     def offer(self, name: CheckpointName, now: float) -> None:
-        """Begin to upload a checkpoint, unless an upload runs or has just failed."""
+        """Start uploading a checkpoint, unless an upload is in progress or recently failed."""
         if self._running is None and name != self._damaged and now >= self._not_before:
             put = self._archive.put_base
             self._running = name, self._thread.submit(put, self._checkpoints, name, self._stop)
@@ -89,48 +89,57 @@ class BaseUpload:
         return None
 
     def close(self) -> None:
-        """Abandon a running upload."""
+        """Cancel any upload in progress."""
         self._stop.set()
         self._thread.shutdown()
 
 
 def is_checkpointing(files: CheckpointFiles) -> bool:
-    """Return whether the member is making a checkpoint."""
+    """Return whether the member is currently writing a checkpoint."""
     return any(Path(files.directory).glob(f"own*{PARTIAL_SUFFIX}"))
 
 
 def staggered(seconds: float) -> float:
-    """Shorten an interval by up to 5%, so that one of several archivers acts first and the others see its work."""
+    """Randomly shorten an interval by up to 5%.
+
+    If there are several archivers, the jitter lets one of them run first, and the others then find the work already
+    done.
+    """
     return seconds * random.uniform(0.95, 1.0)  # noqa: S311 - protects no secret
 
 
 class BaseSchedule:
-    """The base backups of one archive."""
+    """Schedules and uploads the base backups for one archive."""
 
     def __init__(
         self, archive: StoredArchive, checkpoints: CheckpointFiles, seconds: float
     ) -> None:
-        """Write a base backup every ``seconds``, or only when needed if that is 0. Call `refresh` first."""
+        """Schedule a base backup every ``seconds``, or only as needed if ``seconds`` is 0.
+
+        Call `refresh` before use.
+        """
         self._archive = archive
         self._checkpoints = checkpoints
         self._seconds = staggered(seconds)
         self._upload = BaseUpload(archive, checkpoints)
         self._since = SinceBase(0, 0, 0, 0, 0)
-        #: The newest base backup's keys, or None if unknown. Without a base backup, the set is empty.
+        #: The encryption keys used by the newest base backup, or None if unknown. The set is empty if there is no base
+        #: backup.
         self._base_keys: KeySet | None = KeySet()
         self._base_ms = 0
         self._periods: list[KeyPeriod] = []
         self._may_shrink = False
-        #: The keys and the log index of the last request for a base backup, and when to repeat that request.
+        #: The disk key and log index at the time of the last base backup request, and the earliest time to repeat the
+        #: request.
         self._asked: tuple[str | None, Index] = (None, -1)
         self._key_pause = self._keys_not_before = 0.0
-        #: The minimum index of the next checkpoint to upload, or 0 if none is wanted.
+        #: The minimum index of the next checkpoint to upload, or 0 if none has been requested.
         self.wanted: Index = 0
         self._wanted_since = 0.0
         self._is_overdue = False
-        #: Entry of the newest base backup; 0 if there is none.
+        #: The log index of the newest base backup, or 0 if there is none.
         self.newest_index: Index = 0
-        #: Base backups that this process has written.
+        #: The number of base backups written by this process.
         self.written_count = 0
         self._log: structlog.stdlib.BoundLogger = structlog.get_logger()
 
@@ -141,12 +150,12 @@ class BaseSchedule:
 
     @property
     def failure(self) -> str:
-        """Why a base backup that is due has not been written; empty if nothing is wrong."""
+        """The reason a pending base backup has not been written, or an empty string if there is no problem."""
         overdue = NO_CHECKPOINT
         return self._upload.failure or (overdue if self._is_overdue else "")
 
     def refresh(self, sizes: Mapping[str, int]) -> None:
-        """Update the schedule from the archive's current contents, because other members also write to it."""
+        """Update the schedule from the archive's current contents, which other members may have changed."""
         contents = Contents.of(sizes)
         index = self.newest_index = contents.bases[-1].index if contents.bases else 0
         newest = [each for each in contents.bases if each.index == index]
@@ -155,7 +164,7 @@ class BaseSchedule:
         size = sizes[str(newest[-1])] if newest else 0
         self._since = SinceBase(index, size, last, len(behind), sum(behind))
         if is_broken(contents):
-            # Only a base backup after the last gap can restore the newest entries.
+            # The newest entries can only be restored from a base backup taken after the last gap.
             self._since = self._since._replace(base_index=whole_from(contents) - 1, is_broken=True)
         manifests = self._archive.records.manifests(newest).values()
         manifest = max(manifests, key=lambda each: each.written_ms, default=None)
@@ -166,7 +175,7 @@ class BaseSchedule:
             self.wanted, self._is_overdue = 0, False
 
     def record_keys(self, entries: Sequence[LogEntry], revision: Revision) -> None:
-        """Start a new key period if the next segment needs different keys."""
+        """Record a new `KeyPeriod` if the next segment requires different encryption keys."""
         ids = {key_of(each.data) for each in entries} - {CLEAR}
         used = KeySet(tuple(sorted(map(key_name, ids))), self._archive.keys.recipients)
         current = self._periods[-1].keys if self._periods else None
@@ -178,7 +187,7 @@ class BaseSchedule:
         self._may_shrink = False
 
     def grown(self, segment: SegmentName, size: int) -> None:
-        """Note that the archive has one more segment."""
+        """Record that a segment was added to the archive."""
         since = self._since
         self._since = since._replace(
             last=segment.last,
@@ -187,7 +196,7 @@ class BaseSchedule:
         )
 
     def _reason(self, wall_ms: int, disk_key: str | None) -> str:
-        """Return why a new checkpoint is needed, or an empty string if none is needed."""
+        """Return the reason a new checkpoint is needed, or an empty string if there is none."""
         since = self._since
         if since.is_broken:
             return "missing segment"
@@ -198,7 +207,7 @@ class BaseSchedule:
         return "keys" if needed.is_outdated(self._archive.keys.recipients, disk_key) else ""
 
     def due(self, now: float, wall_ms: int, seen: Seen) -> str:
-        """Return why the member should be asked for a checkpoint now; empty if it should not."""
+        """Return the reason to request a checkpoint from the member now, or an empty string if there is none."""
         if self.wanted or not self._since.last:
             return ""
         if self.newest_index < seen.downgrade_index:
@@ -210,7 +219,7 @@ class BaseSchedule:
         return reason
 
     def ask(self, reason: str, index: Index, now: float, seen: Seen) -> None:
-        """Request a checkpoint at or after ``index``, where the archive ends."""
+        """Request a checkpoint at or after ``index``, the last archived entry."""
         self.wanted, self._wanted_since, self._may_shrink = index, now, True
         if reason == "keys":
             pause = 2 * self._key_pause if self._asked[0] == seen.disk_key else 0.0
@@ -219,7 +228,10 @@ class BaseSchedule:
         self._log.info("a base backup is due", reason=reason)
 
     def step(self, now: float, index: Index, seen: Seen, *, waits: bool) -> None:
-        """Upload a suitable checkpoint up to entry ``index`` if one is due. With ``waits``, block until done."""
+        """If a base backup is due, upload a suitable checkpoint taken at or before ``index``.
+
+        If ``waits`` is True, block until the upload finishes.
+        """
         if self.wanted or is_base_due(self._since):
             low = self._since.base_index + 1 if is_base_due(self._since) else self.wanted
             fitting = [each for each in self._checkpoints.names() if low <= each.index <= index]
@@ -235,7 +247,7 @@ class BaseSchedule:
             self.note_written(*written)
 
     def note_written(self, name: CheckpointName, size: int) -> None:
-        """Note that a base backup has arrived in the archive."""
+        """Record that a base backup was written to the archive."""
         self._log.info("base backup written", entry=name.index, bytes=size)
         self.written_count += 1
         if name.index >= self.wanted:
@@ -243,5 +255,5 @@ class BaseSchedule:
         self.refresh(self._archive.sizes())
 
     def close(self) -> None:
-        """Abandon a running upload."""
+        """Cancel any upload in progress."""
         self._upload.close()

@@ -1,8 +1,8 @@
-"""Finds the archives in an object store, and the one that ``--cluster`` selects.
+"""Lists the archives in an object store and resolves ``--cluster`` to one of them.
 
-A cluster id is computed from URLs and token, so a restored cluster can have the id of an earlier one. Each history has
-its own folder, as does each cluster that was started from cloned disks. A cluster id alone selects the current folder
-(`zetcd.core.archive.lines`).
+The cluster id is derived from the URLs and the cluster token, so a restored cluster can have the same id as an earlier
+one. Each history has its own folder, as does each cluster started from cloned disks. A bare cluster id selects the
+current folder (see `zetcd.core.archive.lines`).
 """
 
 from __future__ import annotations
@@ -23,7 +23,7 @@ from zetcd.errors import NotArchived, ZetcdError
 
 
 class Named(NamedTuple):
-    """An archive, and the value of ``--cluster`` that selects it."""
+    """An archive paired with the ``--cluster`` value that selects it."""
 
     name: str
     archive: StoredArchive
@@ -39,7 +39,7 @@ def archives_in(store: ObjectStore, keys: Keys | None = None) -> list[Named]:
 
 
 def exact_name(archive: StoredArchive) -> str:
-    """Return a name that selects only this archive, even after later histories of its cluster are added."""
+    """Return a name that uniquely identifies this archive, even if newer histories are added later."""
     return exact_name_of(archive.name)
 
 
@@ -50,13 +50,16 @@ def _histories(archives: list[StoredArchive]) -> list[Named]:
 
 
 def selected(there: list[Named], url: str, cluster: str) -> list[Named]:
-    """Return the archives that ``cluster`` selects: one history, all of a cluster id, or every archive if it is empty.
+    """Return the archives that match ``cluster``.
+
+    ``cluster`` is either the name of a single history, or a cluster id, which matches all of that cluster's histories.
+    An empty string matches every archive.
 
     Raises:
         NotArchived: no archive matches.
     """
     if not there:
-        raise NotArchived(f"{url} has no archive: zetcd backup run writes one")
+        raise NotArchived(f"no archive found at {url}: use zetcd backup run to create one")
     wanted = cluster.lower().lstrip("0")
     found = [
         each
@@ -65,20 +68,24 @@ def selected(there: list[Named], url: str, cluster: str) -> list[Named]:
         or wanted in (exact_name(each.archive).lstrip("0"), f"{each.archive.cluster_id:x}")
     ]
     if not found:
-        raise NotArchived(f"{url} has no archive of cluster {cluster}. It has:{_overview(there)}")
+        raise NotArchived(
+            f"{url} contains no archive for cluster {cluster}. Available archives:{_overview(there)}"
+        )
     return found
 
 
 def newest_history(found: list[Named], url: str, note: Callable[[str], None]) -> StoredArchive:
-    """Return a cluster's newest archive. ``note`` receives messages about it and about the older archives.
+    """Return a cluster's newest archive.
+
+    ``note`` is called with informational messages about the selected archive and any older ones.
 
     Raises:
-        NotArchived: there are several clusters, or it is unclear which of the histories is meant.
+        NotArchived: there are multiple clusters, or the choice of history is ambiguous.
     """
     *older, newest = found
     if any(each.archive.cluster_id != newest.archive.cluster_id for each in older):
         raise NotArchived(
-            f"{url} has several clusters: name one of them with --cluster{_overview(found)}"
+            f"{url} contains archives for multiple clusters: select one with --cluster{_overview(found)}"
         )
     if older:
         _refuse_a_dispute(found, url)
@@ -86,11 +93,13 @@ def newest_history(found: list[Named], url: str, note: Callable[[str], None]) ->
         line = newest.archive.line()
         if end and max(ends) > max(end, line.rank if line.is_chosen else 0):
             raise NotArchived(
-                f"{url} has several histories of the cluster, and an earlier one was continued after the newest: "
-                f"name one with --cluster{_overview(found)}"
+                f"{url} contains multiple histories for this cluster, and an older one was updated more recently "
+                f"than the newest: select one with --cluster{_overview(found)}"
             )
         names = ", ".join(each.name for each in older)
-        note(f"using the newest history, {newest.name}; --cluster selects an older one: {names}")
+        note(
+            f"using the newest history, {newest.name}; use --cluster to select an older one: {names}"
+        )
     newest.archive.note = note
     return newest.archive
 
@@ -98,56 +107,59 @@ def newest_history(found: list[Named], url: str, note: Callable[[str], None]) ->
 def _refuse_a_dispute(found: list[Named], url: str) -> None:
     if is_disputed(found[0].archive.lines()):
         raise NotArchived(
-            f"{url} has been used by two copies of the cluster at the same time: name one with --cluster, "
-            f"or settle it with zetcd backup choose{_overview(found)}"
+            f"{url} has been used by two copies of the cluster at the same time: select one with --cluster, or "
+            f"resolve the conflict with zetcd backup choose{_overview(found)}"
         )
 
 
 def refuse_an_empty_start(found: list[Named], url: str) -> None:
-    """Refuse to choose a history that may have replaced the others by accident, as when all disks were lost.
+    """Do not default to a history that may have been started by accident, for example after all disks were lost.
 
     Raises:
-        NotArchived: the newest of several histories began with an empty store.
+        NotArchived: there are multiple histories, and the newest one started from an empty store.
     """
     *older, newest = found
     record = newest.archive.records.history()
     if older and record is not None and record.began_empty and not newest.archive.line().is_chosen:
         raise NotArchived(
-            f"{url} has several histories of the cluster, and the newest begins with an empty store: "
-            f"name one with --cluster{_overview(found)}"
+            f"{url} contains multiple histories for this cluster, and the newest one started from an empty "
+            f"store: select one with --cluster{_overview(found)}"
         )
 
 
 def highest_revision(found: list[Named], note: Callable[[str], None]) -> Revision:
-    """Return the highest known revision in these archives. Any unknown revision is reported to ``note``."""
+    """Return the highest known revision in the given archives.
+
+    Call ``note`` for each archive whose last revision is unknown.
+    """
     highest = 0
     for name, archive in found:
         ranges = listed(archive).restorable
         if ranges and not ranges[-1].last_revision:
             note(
-                f"the last revision of cluster {name} is unknown: the new revision may be below it, "
-                "unless --bump-revision is above it"
+                f"the last revision of cluster {name} is unknown, so revisions may go backward after the restore "
+                "unless --bump-revision is greater than that revision"
             )
         highest = max([highest, *(max(e.first_revision, e.last_revision) for e in ranges)])
     return highest
 
 
 def archive_of(client: Client, store: ObjectStore, url: str, keys: Keys | None) -> StoredArchive:
-    """Return the archive of the running cluster's own history.
+    """Return the archive for the running cluster's current history.
 
     Raises:
-        NotArchived: that history has no archive.
+        NotArchived: the cluster's current history has not been archived.
     """
     history = ""
-    # Members of version 0.2.0 do not know the request.
+    # Members running version 0.2.0 do not support this request.
     with suppress(ZetcdError):
         history = client.health().history
     client.status()
     found = selected(archives_in(store, keys), url, f"{client.cluster_id:x}")
     if not history and len(found) > 1:
         raise NotArchived(
-            f"{url} has several histories of the cluster, which does not report its own: name it with "
-            f"--cluster{_overview(found)}"
+            f"{url} contains multiple histories for this cluster, and the cluster does not report which one it "
+            f"is using: select one with --cluster{_overview(found)}"
         )
     if has_forked(found[0].archive.lines(), history):
         _refuse_a_dispute(found, url)
@@ -156,14 +168,14 @@ def archive_of(client: Client, store: ObjectStore, url: str, keys: Keys | None) 
         if not history or record is None or record.history_id == history:
             return archive
     raise NotArchived(
-        f"{url} has only earlier histories of the running cluster, which was restored since: check that zetcd backup "
-        f"run is running for it. It has:{_overview(found)}"
+        f"{url} only contains histories from before the running cluster was restored: check that zetcd backup "
+        f"run is running for the restored cluster. Available archives:{_overview(found)}"
     )
 
 
 def _overview(found: list[Named]) -> str:
-    """Return a line for each archive, in the order of their last changes."""
+    """Return a one-line summary of each archive, sorted by when it was last updated."""
     rows = [(listed(each.archive), each.name) for each in found]
     rows.sort(key=lambda row: max((each.last_time for each in row[0].restorable), default=""))
     lines = "".join(f"\n  {name}  {ranges_text(contents)}" for contents, name in rows)
-    return lines + ", changed last" * (len(found) > 1)
+    return lines + ", most recently updated" * (len(found) > 1)

@@ -1,14 +1,15 @@
-"""Chooses the archive that a log continues, so that no archive ever has entries of two histories.
+"""Chooses which archive a log is appended to, so that an archive never mixes entries from two histories.
 
-    the archive's history id    the log's       then
-    the same                    known           it is continued
-    another                     known           the log gets a folder of its own
-    known                       not known yet   the archiver waits
-    none: empty, or of 0.2.0    known           it is continued and claimed if the log proves that it belongs there;
-                                                otherwise the log gets a folder of its own
-    none                        not known       it is continued unless entries differ
+    archive history id          log history id  action
+    same                        known           append to the archive
+    different                   known           start a new folder
+    known                       not known yet   wait
+    none (empty or from 0.2.0)  known           claim the archive and append if the log provably belongs to it;
+                                                otherwise start a new folder
+    none                        not known       append unless the entries differ
 
-The newest entries are always compared, because an old copy of a disk has the same history id (`zetcd.backup.lines`).
+The newest entries are compared in every case, because an old copy of a disk has the same history id as the original
+(see `zetcd.backup.lines`).
 """
 
 from __future__ import annotations
@@ -39,85 +40,87 @@ from zetcd.runtime.files.log_tail import LogTail
 
 
 class AnotherHistory(ArchiveMismatch):
-    """The archive has entries that the log's cluster has not committed."""
+    """Raised when the archive contains entries that this cluster has not committed."""
 
 
 class NotYet(OSError):
-    """Nothing can be archived before the member has made progress."""
+    """Raised when archiving cannot proceed until the member makes progress."""
 
 
 class ArchiveAhead(NotYet):
-    """The archive has entries that the member has not committed yet, so its end cannot be compared."""
+    """Raised when the newest archived entries cannot be verified because the member has not committed them yet."""
 
     def __init__(self, last: Index, committed: Index, *, agrees: bool) -> None:
-        """Build the error. ``agrees`` is True if the log and the archive match in their newest common entries."""
+        """Initialize the error.
+
+        ``agrees`` is True if the newest entries present in both the log and the archive match.
+        """
         super().__init__(
-            f"the archive has entries up to {last}, and this member up to {committed} so far: it is behind, "
-            "or its disk is an old copy"
+            f"the archive contains entries up to index {last}, but this member has only reached index "
+            f"{committed}: either the member is lagging or it is using an old copy of its disk"
         )
         self.committed = committed
         self.agrees = agrees
 
 
 class LogFacts(NamedTuple):
-    """What is known of a member's log."""
+    """Information about a member's log, used to match it to an archive."""
 
     directory: Path
     committed: Index
-    #: The log's history id in hexadecimal; empty if it has none yet.
+    #: The log's history id in hexadecimal, or an empty string if it does not have one yet.
     history: str
     #: Whether an archiver has recorded its progress in the log's directory.
     was_archived: bool
-    #: The folder to which the log was last archived; empty if unknown.
+    #: The folder that the log was last archived to, or an empty string if unknown.
     folder: str = ""
-    #: Segments that end at or before this entry have already been compared.
+    #: Segments that end at or before this index have already been compared with the log.
     compared: Index = 0
     #: A callback that polls the member's progress.
     poll: Callable[[], Seen] = Seen
 
 
 def history_of(wal_dir: Path) -> str:
-    """Return the history id of a log in hexadecimal; empty if it has none yet."""
+    """Return a log's history id in hexadecimal, or an empty string if it does not have one yet."""
     history = read_history(OSFileSystem(), str(wal_dir))
     return f"{history.id:016x}" if history.id else ""
 
 
 def awaits_history(wal_dir: Path) -> bool:
-    """Return whether a log begins a history whose id its first leader has not chosen yet."""
+    """Return whether a log starts a new history and is still waiting for the first leader to assign its id."""
     history = read_history(OSFileSystem(), str(wal_dir))
     return not history.id and history.origin is not HistoryOrigin.UPGRADED
 
 
 def another_history(archive: StoredArchive, index: Index) -> AnotherHistory:
-    """Return the error for entries that differ at ``index`` or before."""
+    """Return the error to raise when the log and the archive diverge at or before ``index``."""
     return AnotherHistory(
-        f"the archive has another history of cluster {archive.cluster_id:016x}, which differs at entry "
-        f"{index} or earlier: the member was restored, or its disk is an old copy. Archive it into a new "
-        "directory"
+        f"the archive contains a different history for cluster {archive.cluster_id:016x}, diverging at or before "
+        f"entry {index}: either the member was restored or it is using an old copy of its disk. Archive this "
+        "member to a new directory"
     )
 
 
 def claim(archive: StoredArchive, history: str, *, began_empty: bool = False) -> bool:
-    """Record a history in an archive that has none; return whether the archive belongs to that history."""
+    """Claim an unclaimed archive for a history, and return whether the archive now belongs to that history."""
     rank = next_rank(archive.lines(), time.time_ns() // 1_000_000)
     return archive.records.claim(HistoryRecord(history, rank, began_empty))
 
 
 def continued(first: StoredArchive, log: LogFacts) -> StoredArchive:
-    """Return the archive for a log, given the folder of its cluster id.
+    """Return the archive that a log should be appended to, given the folder for its cluster id.
 
     Raises:
-        NotYet: that cannot be decided yet.
-        OSError: the archive cannot be reached.
+        NotYet: the correct archive cannot be determined yet.
+        OSError: the archive is unreachable.
     """
     record = first.records.history()
     if not log.history:
         is_new = not log.was_archived and awaits_history(log.directory)
         if record is not None or (is_new and first.contents().segments):
             raise NotYet(
-                "the member has no history id yet, so the archiver cannot tell whether this archive "
-                "belongs to it; the member gets an id when it runs version 0.3.0 or later and has a "
-                "leader"
+                "cannot determine whether this archive belongs to the member, because the member has no history "
+                "id yet; it will get one once it is running version 0.3.0 or later and has a leader"
             )
         return first
     own = first.of_history(log.history)
@@ -135,10 +138,11 @@ def continued(first: StoredArchive, log: LogFacts) -> StoredArchive:
 
 
 def _belongs_to(archive: StoredArchive, log: LogFacts) -> bool:
-    """Return whether a log continues an archive that names no history."""
+    """Return whether a log belongs to an archive that has no recorded history id."""
     contents = archive.contents()
     if not contents.segments:
-        # The first folder counts as the oldest, so it is not reused if it was removed while later ones remain.
+        # The first folder is assumed to be the oldest, so do not reuse it if it was removed and later folders still
+        # exist.
         return not any(each.suffix and each.history for each in archive.lines())
     try:
         return compare(archive, contents, log) or log.was_archived
@@ -151,18 +155,18 @@ def _belongs_to(archive: StoredArchive, log: LogFacts) -> bool:
 
 
 def compare(archive: StoredArchive, contents: Contents, log: LogFacts) -> bool:
-    """Compare the newest entries that the log and the archive share; return whether they share any.
+    """Compare the newest entries present in both the log and the archive, and return whether there are any.
 
     Raises:
-        AnotherHistory: they differ, or the archive is ahead of the whole cluster.
-        ArchiveAhead: the log does not reach the end of the archive yet.
+        AnotherHistory: the entries differ, or the archive is ahead of the entire cluster.
+        ArchiveAhead: the log has not caught up with the archive yet.
     """
     ordered = sorted(contents.segments, key=lambda each: (each.last, each.first), reverse=True)
-    # Encrypted entries can only be compared by the digest of a whole segment.
+    # Encrypted entries can only be compared a whole segment at a time, using its digest.
     shared = (e for e in ordered if (e.last if e.is_sealed else e.first) <= log.committed)
     agrees = False
     for segment in shared:
-        # A segment that is missing has just been joined with others.
+        # If a segment is missing, it was just merged into a larger one.
         with suppress(CorruptArchive, FileNotFoundError):
             agrees = _compare_segment(archive, segment, log)
             break
@@ -170,13 +174,17 @@ def compare(archive: StoredArchive, contents: Contents, log: LogFacts) -> bool:
         if _is_beyond_the_cluster(ordered[0].last, log):
             raise another_history(archive, log.committed + 1)
         raise ArchiveAhead(ordered[0].last, log.committed, agrees=agrees)
-    # Compare earlier segments too, because diverged logs can end in equal entries, such as a new leader's empty entry.
+    # Compare earlier segments too, because diverged logs can end with identical entries, such as a new leader's empty
+    # entry.
     _compare_digests(archive, sorted(e for e in ordered[1:] if e.last > log.compared), log)
     return agrees
 
 
 def _is_beyond_the_cluster(index: Index, log: LogFacts) -> bool:
-    """Return whether the cluster lacks an archived entry. This may poll the member for several seconds."""
+    """Return whether the archive contains an entry that the cluster does not have.
+
+    The check may poll the member for several seconds.
+    """
     began = time.monotonic()
     while True:
         watched, seen = time.monotonic() - began, log.poll()
@@ -193,7 +201,10 @@ def _is_beyond_the_cluster(index: Index, log: LogFacts) -> bool:
 
 
 def _compare_digests(archive: StoredArchive, segments: list[SegmentName], log: LogFacts) -> None:
-    """Raise `AnotherHistory` unless the log reproduces the digest of each segment whose entries it fully contains."""
+    """Raise `AnotherHistory` if a segment's digest does not match the log.
+
+    Only segments whose entries are all in the log are checked.
+    """
     if not segments:
         return
     with closing(LogTail(OSFileSystem(), str(log.directory), segments[0].first)) as tail:
@@ -206,7 +217,7 @@ def _compare_digests(archive: StoredArchive, segments: list[SegmentName], log: L
                 if short(digest) != each.before:
                     digest = archive.description(each).before
                 digest = digest_of(tail, each.first, each.last, digest)
-                # Check the segment's description, which reveals a renamed file as damaged.
+                # Also check the segment's description, so that a renamed file is detected as damaged.
                 if short(digest) != each.after and archive.description(each).after != digest:
                     raise another_history(archive, each.first)
 
@@ -215,7 +226,7 @@ def _compare_segment(archive: StoredArchive, segment: SegmentName, log: LogFacts
     with closing(LogTail(OSFileSystem(), str(log.directory), segment.first)) as tail:
         tail.advance()
         low, last = max(segment.first, tail.index.first_index), min(segment.last, log.committed)
-        # A log that ends before its committed entries is damaged.
+        # If the log ends before its commit index, it is damaged.
         if not low <= last <= tail.index.last_index or (segment.is_sealed and low > segment.first):
             return False
         if segment.is_sealed:
@@ -232,16 +243,16 @@ def _compare_segment(archive: StoredArchive, segment: SegmentName, log: LogFacts
         return True
 
 
-# --- writing missing segments again, while the member's log has their entries ---------------------
+# --- rewriting missing segments from the member's log ---------------------------------------------
 
 
 def repair(archive: StoredArchive, wal_dir: Path) -> None:
-    """Fill the gaps after the last restorable point, as far as the log allows.
+    """Fill any gaps after the last restorable point, using the entries that are still in the log.
 
     Raises:
-        OSError: log or archive cannot be reached.
+        OSError: the log or the archive is inaccessible.
     """
-    # A damaged neighbouring segment has no digest to compare with, so the gap needs a new base backup instead.
+    # If an adjacent segment is damaged, there is no digest to verify against, so a new base backup is required instead.
     with suppress(CorruptArchive):
         tried = None
         while (contents := archive.contents()) != tried and is_broken(contents):
@@ -250,7 +261,7 @@ def repair(archive: StoredArchive, wal_dir: Path) -> None:
 
 
 def _fill(archive: StoredArchive, contents: Contents, wal_dir: Path) -> None:
-    """Fill the first gap from the log, if the entries match the running digests on both sides of the gap."""
+    """Fill the first gap with entries from the log, provided they match the running digests on both sides."""
     end = max((each.last for each in routes(contents)), default=0)
     after = archive.description(min(each for each in contents.segments if each.last > end))
     # The gap may begin before the newest base backup.
@@ -266,7 +277,7 @@ def _fill(archive: StoredArchive, contents: Contents, wal_dir: Path) -> None:
         if not is_in_log or digest_of(tail, low, last, digest) != after.before:
             return
         for entries in _groups(tail, low, last):
-            # The entries' own timestamps are lost, but they were committed before the next segment.
+            # The original timestamps are lost, but these entries must have been committed before the next segment.
             timestamp = Timestamp(0, after.marks[0].wall_ms, entries[-1].index)
             digest = archive.put_segment(entries, digest, (timestamp,))[0].after
     structlog.get_logger().warning(
@@ -275,7 +286,7 @@ def _fill(archive: StoredArchive, contents: Contents, wal_dir: Path) -> None:
 
 
 def digest_of(tail: LogTail, low: Index, last: Index, digest: bytes) -> bytes:
-    """Return the running digest after the log's entries from ``low`` to ``last``."""
+    """Extend the running digest with log entries ``low`` through ``last``, and return the result."""
     for entries in _groups(tail, low, last):
         digest = extended(digest, entries)
     return digest

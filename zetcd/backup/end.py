@@ -1,4 +1,4 @@
-"""``zetcd backup end``: tells a member and its cluster that archiving has ended for good."""
+"""``zetcd backup end``: notifies a member and its cluster that archiving has stopped permanently."""
 
 from __future__ import annotations
 
@@ -13,10 +13,12 @@ from zetcd.supervision.status_query import ask
 
 
 def end_archiving(config: Config) -> None:
-    """Let the member release its log. The cluster also forgets the archive, unless another member has an archiver.
+    """Stop the member from retaining its log for the archive.
+
+    The cluster also stops tracking the archive, unless another member has an archiver.
 
     Raises:
-        OSError: the member's archiver still runs, or the member must be told and does not answer.
+        OSError: the member's archiver is still running, or the member must be notified but is not responding.
     """
     hold = Path(config.wal_dir) / HOLD_NAME
     was_archived = hold.exists()
@@ -25,8 +27,12 @@ def end_archiving(config: Config) -> None:
             with closing(ArchiveHold(hold.parent)):
                 hold.unlink()
         except DataDirMismatch:
-            raise OSError("the member's archiver still runs: stop zetcd backup run first") from None
+            raise OSError(
+                "the member's archiver is still running: stop zetcd backup run first"
+            ) from None
     reply = ask(config, ends_archiving=True)
-    # A stopped member notices at its next start that the file is gone.
+    # If the member is stopped, it will notice that the hold file is gone the next time it starts.
     if reply.status is None and not was_archived:
-        raise OSError(f"the member must be running to report its cluster ({reply.reason})")
+        raise OSError(
+            f"the member must be running so that it can notify its cluster ({reply.reason})"
+        )

@@ -17,11 +17,11 @@ from zetcd.offline.stopped import snapshot_file
 def export(
     archive: StoredArchive, point: RestorePoint, file: Path, progress: Progress
 ) -> tuple[Revision, int]:
-    """Write the snapshot file; return its revision and its size in bytes.
+    """Write the snapshot file, and return its revision and its size in bytes.
 
     Raises:
-        NotArchived, CorruptArchive, ArchiveMismatch: as `restore.restore`.
-        OSError: the file cannot be written, or there is no room for a temporary store beside it.
+        NotArchived, CorruptArchive, ArchiveMismatch: see `restore.restore`.
+        OSError: the file cannot be written, or there is not enough space for a temporary store in the same directory.
     """
     with (
         snapshot_file(file) as write,

@@ -1,6 +1,6 @@
 """``zetcd backup get`` and ``log``: show the past values of keys, and when they changed.
 
-Both make a temporary store, as a restore does.
+Like a restore, both commands build a temporary store.
 """
 
 from __future__ import annotations
@@ -28,9 +28,9 @@ from zetcd.core.mvcc.view import View
 from zetcd.errors import NotArchived
 from zetcd.messages.kv import Event, EventType, KeyValue, RangeRequest
 
-#: Prefix of temporary directories.
+#: The name prefix for temporary directories.
 _PREFIX: Final = "zetcd-look-"
-#: Keys that are read at once.
+#: The number of keys to read per batch.
 _PAGE_KEYS: Final = 100
 
 
@@ -38,7 +38,7 @@ class KeyRange(NamedTuple):
     """A single key, or a range of keys up to ``end``."""
 
     key: bytes
-    #: The exclusive end of the range. It is empty for a single key, and a zero byte for an open range.
+    #: The exclusive end of the range. It is empty for a single key, and a zero byte for an unbounded range.
     end: bytes = b""
 
     def __contains__(self, key: object) -> bool:
@@ -49,10 +49,10 @@ class KeyRange(NamedTuple):
 
 
 class Change(NamedTuple):
-    """One change of one key."""
+    """A single change to a key."""
 
     revision: Revision
-    #: When the archiver saw the change, in UTC; empty if unknown.
+    #: The UTC time at which the archiver observed the change, or an empty string if unknown.
     time: str
     event: Event
 
@@ -66,10 +66,12 @@ class Change(NamedTuple):
 def keys_at(
     archive: StoredArchive, point: RestorePoint, wanted: KeyRange, progress: Progress
 ) -> Iterator[tuple[Revision, Iterator[KeyValue]]]:
-    """Provide a restore point's revision and its keys. The keys come in batches, as they may not fit in memory.
+    """Yield the revision at a restore point and an iterator over its keys.
+
+    The keys are read in batches, because they may not all fit in memory.
 
     Raises:
-        NotArchived, CorruptArchive, ArchiveMismatch, OSError: as `restore.restore`.
+        NotArchived, CorruptArchive, ArchiveMismatch, OSError: see `restore.restore`.
     """
     with (
         tempfile.TemporaryDirectory(prefix=_PREFIX) as name,
@@ -97,23 +99,24 @@ def changes(
     *,
     note: Callable[[str], None] = lambda _: None,
 ) -> Iterator[Change]:
-    """Yield the changes of keys, ascending.
+    """Yield the changes to the requested keys, in revision order.
 
     Args:
         archive: the cluster's archive.
-        since: the first revision or time. If neither is set, start as far back as the archive has no gap.
+        since: the first revision or time. If neither is set, start as early as possible without crossing a gap in the
+            archive.
         until: the last revision or time.
         wanted: the keys to report.
-        progress: receives the index reached.
-        note: receives a message if changes may be missing.
+        progress: called with the current log index.
+        note: called with a message if some changes may be missing.
 
     Raises:
-        NotArchived, CorruptArchive, ArchiveMismatch, OSError: as `restore.restore`.
+        NotArchived, CorruptArchive, ArchiveMismatch, OSError: see `restore.restore`.
     """
     end = find(archive, until)
     start = _start(archive, since, end)
     if end.revision is None and start.route.last < end.index:
-        raise NotArchived("the archive has a gap between the two points")
+        raise NotArchived("the archive has a gap between the start and end points")
     with tempfile.TemporaryDirectory(prefix=_PREFIX) as name:
         route, replay = begun(archive, replace(start, revision=end.revision), Path(name), progress)
         with closing(replay):
@@ -133,7 +136,11 @@ def changes(
 
 
 def _start(archive: StoredArchive, since: Target, end: RestorePoint) -> RestorePoint:
-    """Return the starting point: just before the first change, or else the start of the longest route to the end."""
+    """Return the point at which to start replaying.
+
+    The replay starts just before the first requested change or, by default, at the earliest point from which ``end``
+    can be reached.
+    """
     if since.revision is not None:
         before = find(archive, Target(revision=max(1, since.revision - 1)))
         return replace(before, revision=since.revision)
@@ -145,7 +152,7 @@ def _start(archive: StoredArchive, since: Target, end: RestorePoint) -> RestoreP
 
 
 def _is_before_everything(archive: StoredArchive, wall_ms: int) -> bool:
-    """Return whether the archive has the cluster's whole history, and that history begins after the given time."""
+    """Return whether the archive contains the cluster's entire history and the given time predates it."""
     contents = archive.contents()
     if [each.first for each in spans(contents)] != [0]:
         return False
@@ -153,7 +160,7 @@ def _is_before_everything(archive: StoredArchive, wall_ms: int) -> bool:
 
 
 class _Times:
-    """Replays entries, and records when the archiver saw each revision."""
+    """Replays entries and records the time at which the archiver observed each revision."""
 
     def __init__(self, replay: ArchiveReplay, start: RestorePoint, end: RestorePoint) -> None:
         self._replay = replay
@@ -165,10 +172,10 @@ class _Times:
         self._walls_ms: list[int] = []
 
     def execute(self, archive: StoredArchive, progress: Progress) -> None:
-        """Execute everything up to the end.
+        """Replay all entries up to the end point.
 
         Raises:
-            NotArchived: the archive ends before the last revision.
+            NotArchived: the archive ends before the last requested revision.
         """
         for segment in archive.segments(self._start.route):
             for timestamp in segment.description.marks:
@@ -186,6 +193,6 @@ class _Times:
             raise NotArchived(f"the archive ends at revision {reached}")
 
     def of(self, revision: Revision) -> str:
-        """Return when the archiver saw a revision."""
+        """Return the time at which the archiver observed a revision."""
         at = bisect_left(self._revisions, revision)
         return time_text(self._walls_ms[at]) if at < len(self._revisions) else ""

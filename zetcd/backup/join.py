@@ -1,8 +1,8 @@
-"""Joins the small segments of an archive while it grows, a little at a time.
+"""Incrementally merges small archive segments as the archive grows.
 
-Joining can be interrupted at any point. A joined segment is written atomically, and the next scan of the archive
-finds the parts that remain. They are removed one scan later, so that a reader that has just listed them can still
-read them.
+Merging can safely be interrupted at any point. The merged segment is written atomically, and the next scan of the
+archive finds any leftover source segments. Their removal is delayed by one scan, so that a reader that has just listed
+them can still read them.
 """
 
 from __future__ import annotations
@@ -28,36 +28,37 @@ from zetcd.core.archive.segment import ArchiveSegment, Description
 from zetcd.errors import CorruptArchive
 from zetcd.messages.raft import LogEntry
 
-#: Limit on a joined segment's uncompressed size, which readers hold in memory. Only very compressible data reaches it.
+#: The maximum uncompressed size of a merged segment, since readers load it into memory. Only highly compressible data
+#: reaches this limit.
 _CONTENT_BYTES_MAX: Final = 32 * 1024 * 1024
 
 
 class Joiner:
-    """Joins segments whenever there are enough new ones."""
+    """Merges segments whenever enough new ones have accumulated."""
 
     def __init__(self, archive: StoredArchive, kept: int = SEGMENTS_KEPT) -> None:
         """Create a joiner. The archive is not scanned until the first step.
 
         Args:
             archive: the cluster's archive.
-            kept: the number of newest segments that are not joined.
+            kept: the number of most recent segments to leave unmerged.
         """
         self._archive = archive
         self._kept = kept
         self._new = kept
         self._jobs: deque[Covered | tuple[SegmentName, ...]] = deque()
-        #: Segments that cannot be joined.
+        #: Segments that cannot be merged.
         self._left_alone: set[SegmentName] = set()
         self._log: structlog.stdlib.BoundLogger = structlog.get_logger()
 
     def grown(self) -> None:
-        """Note that the archive has one more segment."""
+        """Record that a segment was added to the archive."""
         self._new += 1
 
     def step(self) -> bool:
-        """Run one step of joining segments; return whether more work remains.
+        """Run one merge step, and return whether more work remains.
 
-        Failures are only logged, because joining is optional and the next scan finds the remaining work.
+        Failures are only logged, because merging is optional and the next scan will pick up any unfinished work.
         """
         try:
             if not self._jobs and self._new >= self._kept:
@@ -69,7 +70,7 @@ class Joiner:
                 else:
                     self._join(job)
         except FileNotFoundError:
-            # Another member is joining the same segments.
+            # Another member is merging the same segments.
             pass
         except OSError as error:
             self._jobs.clear()
@@ -86,7 +87,7 @@ class Joiner:
         self._jobs.extend(found.groups)
 
     def _remove(self, job: Covered) -> None:
-        """Remove segments that a joined segment covers, after reading that segment to verify it."""
+        """Verify a merged segment, then remove the segments that it replaces."""
         try:
             if job.outer.is_sealed:
                 parts = sealed_parts_of(self._archive.checked(job.outer), job.inner)
@@ -126,7 +127,7 @@ class Joiner:
             self._archive.put_segment(_entries_of(read), read[0].description.before, timestamps)
 
     def _join_sealed(self, names: tuple[SegmentName, ...]) -> None:
-        """Concatenate the encrypted parts of segments, which needs no key."""
+        """Merge encrypted segments by concatenating their encrypted parts. No key is required."""
         read: list[tuple[Description, bytes]] = []
         total = 0
         for name in names:
@@ -146,7 +147,7 @@ class Joiner:
 
 
 def _entries_of(segments: list[ArchiveSegment]) -> list[LogEntry]:
-    """Return the entries of consecutive segments, each once."""
+    """Return the entries in consecutive segments, without duplicates."""
     entries: list[LogEntry] = []
     for segment in segments:
         known = entries[-1].index + 1 - segment.description.first if entries else 0

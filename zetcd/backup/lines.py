@@ -1,8 +1,8 @@
 """Chooses the archive folder for a log whose disk may have been cloned.
 
-A cloned disk looks the same as the original, so their log entries are compared. If a folder holds entries that this
-log's cluster has not committed, archiving moves to a new folder. `zetcd.core.archive.lines` then decides which folder a
-restore uses.
+A cloned disk looks identical to the original, so the archiver compares log entries to tell them apart. If a folder
+contains entries that this cluster has not committed, the archiver switches to a new folder. `zetcd.core.archive.lines`
+then decides which folder to restore from.
 """
 
 from __future__ import annotations
@@ -32,29 +32,30 @@ class _Fit(Enum):
 
     SAME = auto()
     DIFFERENT = auto()
-    #: Folder and log share no entry, because the folder of a new line is still being filled.
+    #: The folder and the log have no entries in common, because the folder belongs to a new fork and is still being
+    #: populated.
     UNFILLED = auto()
-    #: Folder and log share no entry, because the log begins after the end of the folder.
+    #: The folder and the log have no entries in common, because the log starts after the folder's last entry.
     UNKNOWN = auto()
 
 
 def has_forked(lines: list[Line], history: str) -> bool:
-    """Return whether a history has split into several lines."""
+    """Return whether a history has forked."""
     return any(each.fork_index and each.history == history for each in lines)
 
 
 def folder_for(archive: StoredArchive, log: LogFacts, *, without: str = "") -> StoredArchive:
-    """Return the folder in which to continue archiving a log, which may be a new folder.
+    """Return the folder that a log should be archived to, creating a new one if necessary.
 
     Args:
-        archive: any folder of the log's cluster.
+        archive: any folder that belongs to the log's cluster.
         log: the member's log.
-        without: the name of a folder that is known to hold another line.
+        without: the name of a folder to skip, because it is known to belong to a different fork.
 
     Raises:
-        NotYet: that cannot be decided before the member has made progress.
-        ArchiveMismatch: the log needs a new folder, and the credentials do not allow one.
-        OSError: the archive cannot be reached.
+        NotYet: the folder cannot be determined until the member makes progress.
+        ArchiveMismatch: a new folder is required, but the credentials do not allow creating one.
+        OSError: the archive is unreachable.
     """
     if not log.history:
         return continued(archive, log)
@@ -70,7 +71,10 @@ def folder_for(archive: StoredArchive, log: LogFacts, *, without: str = "") -> S
 def _among_forks(
     archive: StoredArchive, lines: list[Line], log: LogFacts, without: str
 ) -> StoredArchive | None:
-    """Try the folder that this log was last archived to, and then the others, starting with the current one."""
+    """Find the folder that matches this log.
+
+    The folder that the log was last archived to is tried first, then the current folder, then the rest.
+    """
     own = [each for each in reversed(lines) if each.history == log.history]
     folders = {each: archive.of_history(each.suffix) for each in own}
     last = next((each for each in own if folders[each].name == log.folder), None)
@@ -80,8 +84,8 @@ def _among_forks(
         fit = fits[line] = _Fit.DIFFERENT if folder.name == without else _fit(folder, log, line)
         if fit is _Fit.SAME or (fit is _Fit.UNFILLED and line == last):
             return folder
-    # No entries overlap. A member that has received a snapshot belongs to the line that is known to be alive.
-    # But a log that has left the first folder of its history never returns there.
+    # No entries overlap. A member that has received a snapshot belongs to the fork that is known to be active. However,
+    # a log that has moved out of its history's original folder never moves back.
     would_return = last is not None and not own[0].fork_index
     likely = last if is_disputed(lines) or would_return else own[0]
     if likely and fits[likely] is _Fit.UNKNOWN and fits.get(last) is not _Fit.DIFFERENT:
@@ -108,8 +112,9 @@ def _new_line(archive: StoredArchive, lines: list[Line], log: LogFacts) -> Store
         folder.records.claim(HistoryRecord(log.history, rank, fork_index=max(log.committed, 1)))
     except PermissionError as error:
         raise ArchiveMismatch(
-            "the archive has entries from another copy of this cluster's disks, and access to the new folder "
-            f"{folder.name} is denied: extend the archiver's permissions, or give it another archive"
+            "the archive contains entries from another copy of this cluster's disks, and access to the new "
+            f"folder {folder.name} was denied: grant the archiver access to that folder, or use a different "
+            "archive"
         ) from error
     structlog.get_logger().warning(
         "the archive has entries from another copy of this cluster's disks, which are kept; beginning a new folder",
@@ -119,7 +124,7 @@ def _new_line(archive: StoredArchive, lines: list[Line], log: LogFacts) -> Store
 
 
 def note_alive(folder: StoredArchive) -> bool:
-    """Record a dispute if this folder is not the current one; return whether the archive is disputed."""
+    """Mark the archive as disputed if this folder is not the current one. Return whether the archive is disputed."""
     lines = folder.lines()
     if len(lines) < 2 or lines[-1].suffix == folder.suffix:
         return is_disputed(lines)
@@ -129,15 +134,16 @@ def note_alive(folder: StoredArchive) -> bool:
 
 
 def last_time(folder: StoredArchive) -> int:
-    """Return the time of a folder's last change, in milliseconds since 1970, or 0 if it is unknown."""
+    """Return the time of a folder's latest change as Unix time in milliseconds, or 0 if unknown."""
     contents = folder.contents()
     return folder.time_of(contents.newest.last, contents) if contents.newest else 0
 
 
 def choose(folder: StoredArchive) -> None:
-    """Make a folder's line the current one, which ends any dispute."""
+    """Make a folder the current one, resolving any dispute between copies of the cluster."""
     lines = folder.lines()
-    # Restores distrust a choice that is older than another line's last change, and that line's clock may be ahead.
+    # A restore does not trust the chosen folder if another folder was modified after the choice was made. The other
+    # folder's timestamps may be ahead of our clock, so take them into account.
     ends = [
         last_time(folder.of_history(each.suffix)) for each in lines if each.suffix != folder.suffix
     ]

@@ -1,4 +1,4 @@
-"""``zetcd backup list``: shows what can be restored and which keys it needs, as text or JSON."""
+"""``zetcd backup list``: shows what can be restored and which encryption keys are required, as text or JSON."""
 
 from __future__ import annotations
 
@@ -22,13 +22,13 @@ from zetcd.errors import CorruptArchive
 
 
 class Restorable(msgspec.Struct, frozen=True):
-    """A range in which every revision and every second can be restored."""
+    """A continuous range within which the cluster can be restored to any revision or any second."""
 
-    #: The first restorable revision; 0 if unknown.
+    #: The first restorable revision, or 0 if unknown.
     first_revision: Revision
-    #: The last revision known to be restorable; later ones may be too. It is 0 if unknown.
+    #: The last revision known to be restorable, or 0 if unknown. Later revisions may also be restorable.
     last_revision: Revision
-    #: The earliest restorable time, in UTC; empty if unknown.
+    #: The earliest restorable time in UTC, or an empty string if unknown.
     first_time: str
     last_time: str
     first_entry: Index
@@ -47,39 +47,39 @@ class Restorable(msgspec.Struct, frozen=True):
 
 
 class KeysFrom(msgspec.Struct, frozen=True):
-    """The keys that a restore needs, from one point until the next such record."""
+    """The encryption keys required to restore any point from ``first_entry`` until the next key change."""
 
     first_entry: Index
-    #: The approximate revision from which these keys are needed.
+    #: The approximate first revision that requires these keys.
     first_revision: Revision
-    #: Ids of the disk keys, all of which are needed.
+    #: The disk key ids. A restore requires all of these keys.
     disk_keys: tuple[str, ...]
-    #: Groups of recipients. A restore needs the secret key of one recipient in each group.
+    #: Groups of recipients. A restore requires the secret key for one recipient from each group.
     recipients: tuple[tuple[str, ...], ...]
-    #: False if files written by version 0.2.0 may need further keys.
+    #: False if files written by version 0.2.0 may require additional keys.
     is_complete: bool
 
 
 class Listed(msgspec.Struct, frozen=True):
-    """The archive of one history of one cluster."""
+    """A summary of the archive for a single cluster history."""
 
     cluster_id: str
     bytes: int
     bases: int
-    #: The number of archive segments; `--json` prints it under this name.
+    #: The number of archive segments. This field name is part of the `--json` output.
     pieces: int
     #: The daily and weekly base backups, followed by the disjoint restorable ranges, in ascending order.
     restorable: tuple[Restorable, ...]
-    #: The named restore points, by name.
+    #: The named restore points, keyed by name.
     marks: dict[str, NamedPoint]
-    #: The damage that can be detected without reading the whole archive.
+    #: Any damage that could be detected without reading the entire archive.
     damage: tuple[str, ...] = ()
-    #: Whether the archive cannot be read without an age identity.
+    #: Whether an age identity is required to read the archive.
     is_encrypted: bool = False
     summary: Summary = Summary()
     #: The value of ``--cluster`` that selects this archive.
     name: str = ""
-    #: Id of the archive's history; empty if none is recorded.
+    #: The archive's history id, or an empty string if none is recorded.
     history_id: str = ""
     keys: tuple[KeysFrom, ...] = ()
 
@@ -87,18 +87,18 @@ class Listed(msgspec.Struct, frozen=True):
 def listed(
     archive: StoredArchive, sizes: Mapping[str, int] | None = None, name: str = ""
 ) -> Listed:
-    """Summarize an archive's contents. Pass ``sizes`` if its objects have just been listed.
+    """Summarize an archive's contents. Pass ``sizes`` to reuse a recent object listing.
 
     Raises:
-        CorruptArchive, ArchiveMismatch: it cannot be used.
-        OSError: it cannot be reached.
+        CorruptArchive, ArchiveMismatch: the archive is unusable.
+        OSError: the archive is unreachable.
     """
     sizes = archive.sizes() if sizes is None else sizes
     contents = Contents.of(sizes)
     manifests, record = archive.records.manifests(contents.bases), archive.records.history()
     damage: list[str] = []
     if has_hole := is_broken(contents):
-        damage.append("a segment is missing, and what follows it cannot be restored")
+        damage.append("a segment is missing, so later changes cannot be restored")
     restorable = tuple(_restorable(archive, contents, span, damage) for span in spans(contents))
     begin = restorable[-1].first_time if restorable and not has_hole else ""
     gaps = len(_ranges(restorable)[1:]) + has_hole
@@ -128,14 +128,14 @@ def listed(
 
 
 def _ranges(restorable: Sequence[Restorable]) -> list[Restorable]:
-    """Leave out the daily and weekly base backups, because pruned data between them is not a gap."""
+    """Exclude the daily and weekly base backups, since the pruned periods between them do not count as gaps."""
     return list(dropwhile(lambda each: each.is_one_point, restorable))
 
 
 def _restorable(
     archive: StoredArchive, contents: Contents, span: Span, damage: list[str]
 ) -> Restorable:
-    """Describe a span, and add any unreadable files to ``damage``."""
+    """Describe a restorable span of the archive, and add any unreadable files to ``damage``."""
 
     def timestamps_of(segments: Iterable[SegmentName]) -> Iterator[tuple[Timestamp, ...]]:
         for segment in segments:
@@ -144,7 +144,7 @@ def _restorable(
             except CorruptArchive as error:
                 damage.append(error.detail)
             except FileNotFoundError:
-                # The segment has just been joined or pruned.
+                # The segment was just merged or pruned.
                 continue
 
     base = next((each for each in contents.bases if each.index == span.first), None)
@@ -186,7 +186,7 @@ def _first_revision(
 def _keys(
     contents: Contents, manifests: Mapping[BaseName, Manifest], periods: Sequence[KeyPeriod]
 ) -> tuple[KeysFrom, ...]:
-    """Return the needed keys at each point where they change."""
+    """Return the required encryption keys at each point where they change."""
     starts: dict[Index, tuple[Revision, KeySet | None]] = {}
     ranges = spans(contents)
     if ranges and ranges[0].first == 0:
@@ -218,12 +218,12 @@ def _keys(
 
 
 def text_of(found: Sequence[Listed]) -> str:
-    """Return a paragraph for each archive."""
+    """Format the listing as text, with one paragraph per archive."""
     return "\n".join(map(_paragraph, found))
 
 
 def ranges_text(found: Listed) -> str:
-    """Describe the time ranges that an archive covers, in one line."""
+    """Return a one-line description of the time range that an archive covers."""
     if not found.restorable:
         return "nothing can be restored yet"
     return _range_text(found.restorable[0], found.restorable[-1])

@@ -1,7 +1,7 @@
-"""The maintenance tasks of ``zetcd backup run``: listing, proving and pruning the archive, and reporting on it.
+"""Maintenance tasks for ``zetcd backup run``: archive listings, proofs, pruning and status reports.
 
-Proofs and pruning run in a thread, one at a time, so that new changes do not wait for them. If proofs are enabled,
-pruning waits until a proof has passed.
+Proofs and pruning run one at a time in a separate thread, so they do not delay the archiving of new changes. If proofs
+are enabled, nothing is pruned until a proof has passed.
 """
 
 from __future__ import annotations
@@ -28,14 +28,14 @@ from zetcd.core.checkpoint.checkpoint_format import CheckpointName
 from zetcd.errors import CorruptArchive, NothingToRestore
 from zetcd.runtime.files.archive_hold import read_summary, write_summary
 
-#: Interval between listings of the whole archive. A large archive is listed less often.
+#: The interval between full archive listings. Large archives are listed less often.
 _REVIEW_SECONDS: Final = 60.0
 _REVIEW_SECONDS_PER_SEGMENT: Final = 0.05
-#: Clocks of members may differ by this much without a warning.
+#: The maximum clock skew between members before a warning is logged.
 _CLOCK_SECONDS_MAX: Final = 60.0
-#: Maximum interval between pruning runs, and maximum delay before a failed proof is retried.
+#: The maximum interval between pruning runs. This is also the maximum delay before a failed proof is retried.
 _REPEAT_SECONDS_MAX: Final = 3600.0
-#: A proof fails if it has to wait this long for the member.
+#: How long a proof (a trial restore) waits for the member before failing.
 _PROOF_WAIT_SECONDS_MAX: Final = 900.0
 
 _LISTING: Final = "listing"
@@ -45,7 +45,7 @@ _PRUNE: Final = "prune"
 
 
 class ArchiveMaintenance:
-    """Maintains the archive of one `Archiver`."""
+    """Runs the maintenance tasks for an `Archiver`."""
 
     def __init__(
         self,
@@ -55,7 +55,10 @@ class ArchiveMaintenance:
         destination: str = "",
         every_seconds: float | None = None,
     ) -> None:
-        """Prove every ``proof_seconds`` unless that is 0, and prune unless ``retention`` is None."""
+        """Set up the maintenance schedule.
+
+        A proof runs every ``proof_seconds``, or never if the value is 0. Pruning is disabled if ``retention`` is None.
+        """
         self._proof_seconds = staggered(proof_seconds)
         self._retention = retention
         self._scratch = scratch
@@ -64,25 +67,28 @@ class ArchiveMaintenance:
         self._thread = ThreadPoolExecutor(1)
         self._stop = Event()
         self._running: tuple[str, Future[None]] | None = None
-        #: The error of each task's last attempt.
+        #: The error from each task whose most recent attempt failed.
         self._failures: dict[str, Exception] = {}
-        #: Summary of the last listing; None before the first.
+        #: The summary from the latest listing, or None if the archive has not been listed yet.
         self._summary: Summary | None = None
         self._review_at = self._prove_at = self._prune_at = 0.0
         self._bases_seen = 0
-        #: The wall clock's last offset from the monotonic clock. A jump in it pauses pruning until `_paused_until`.
+        #: The last observed offset between the wall clock and the monotonic clock. If it jumps, pruning is paused until
+        #: `_paused_until`.
         self._clock_offset = float("inf")
         self._paused_until = 0.0
-        #: The minimum index at which the pending proof compares, or 0 if no proof is due.
+        #: The minimum checkpoint index for the pending proof, or 0 if no proof is due.
         self._proof_index: Index = 0
         self._proof_since = 0.0
         self._log: structlog.stdlib.BoundLogger = structlog.get_logger()
 
     def step(self, archiver: Archiver, now: float, *, waits: bool) -> bool:
-        """Run the tasks that are due, blocking if ``waits``. Return whether a task is waiting for the member.
+        """Run any tasks that are due, and return whether one is waiting for the member.
+
+        If ``waits`` is True, block until they finish.
 
         Raises:
-            LogReplaced, ArchiveMismatch: as `Archiver.step`.
+            LogReplaced, ArchiveMismatch: see `Archiver.step`.
         """
         self._watch_clock(now)
         if archiver.bases.written_count != self._bases_seen:
@@ -98,14 +104,19 @@ class ArchiveMaintenance:
         return bool(archiver.bases.wanted or self._proof_index)
 
     def raise_failure(self) -> None:
-        """Raise the error of a task that has failed, or has not been done."""
+        """Raise an error if any task has failed or a proof is still pending."""
         for error in self._failures.values():
             raise error
         if self._proof_index:
-            raise OSError("the archive is not proved: the member must be running and have a leader")
+            raise OSError(
+                "the archive has not been verified by a trial restore: the member must be running and have a leader"
+            )
 
     def _watch_clock(self, now: float) -> None:
-        """Pause pruning for one retention period if the clock jumps ahead, as every file would appear expired."""
+        """Pause pruning for one retention period if the clock jumps forward.
+
+        After such a jump, every file would appear to have expired.
+        """
         offset = time.time() - now
         jump, self._clock_offset = offset - self._clock_offset, offset
         if self._retention and jump > max(_CLOCK_SECONDS_MAX, self._retention.seconds / 10):
@@ -133,7 +144,7 @@ class ArchiveMaintenance:
             self._log.warning("the archive's time is ahead of this clock", archive_time=last)
 
     def _begin_task(self, archiver: Archiver, now: float) -> bool:
-        """Begin a proof or a pruning; return whether one was due and could begin."""
+        """Start a proof or a pruning run if one is due, and return whether a task was started."""
         summary = self._summary
         if summary is None or self._stop.is_set():
             return False
@@ -154,13 +165,15 @@ class ArchiveMaintenance:
     def _begin_proof(self, archiver: Archiver, now: float) -> bool:
         if not self._proof_index:
             self._proof_index, self._proof_since = archiver.committed, now
-        # After a key change, the identity may be able to decrypt only the upcoming base backup.
+        # After a key change, the age identity may be unable to decrypt anything older than the upcoming base backup.
         awaits_base = archiver.bases.wanted and not archiver.bases.failure
         names = archiver.checkpoints.names() if archiver.seen.has_leader and not awaits_base else ()
         fitting = [each for each in names if self._proof_index <= each.index <= archiver.index]
         if not fitting:
             if now - self._proof_since > _PROOF_WAIT_SECONDS_MAX and _PROOF not in self._failures:
-                self._fail(_PROOF, OSError("the member has no leader, or makes no checkpoint"))
+                self._fail(
+                    _PROOF, OSError("the member has no leader or has not created a checkpoint")
+                )
             return False
         self._proof_index = 0
         self._prove_at = now + min(self._proof_seconds, _REPEAT_SECONDS_MAX)
@@ -220,6 +233,6 @@ class ArchiveMaintenance:
         write_summary(directory, summary)
 
     def close(self) -> None:
-        """Abandon a running task."""
+        """Cancel any task in progress."""
         self._stop.set()
         self._thread.shutdown()

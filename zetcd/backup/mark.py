@@ -1,4 +1,4 @@
-"""``zetcd backup mark``: gives the cluster's present state a name."""
+"""``zetcd backup mark``: creates a named restore point for the cluster's current state."""
 
 from __future__ import annotations
 
@@ -19,29 +19,29 @@ _PAUSE_SECONDS: Final = 1.0
 
 
 def present_of(client: Client) -> tuple[Revision, Index]:
-    """Return a revision and an entry that include every write that was acknowledged before this call."""
+    """Return a revision and a log index that cover every write acknowledged before this call."""
     try:
         revision = client.get(b"\0").header.revision
     except IsStandby:
-        # This call is linearizable too. It covers the writes that the standby has received.
+        # This call is also linearizable, so its revision includes all writes that the standby has received.
         revision = client.call(AuthStatusRequest(), AuthStatusResponse).header.revision
     return revision, client.status().raft_index
 
 
 def put_mark(archive: StoredArchive, name: str, revision: Revision, index: Index) -> NamedPoint:
-    """Give a point a name.
+    """Create a named restore point.
 
     Raises:
-        InvalidArgument: the name is invalid, or another point has it.
+        InvalidArgument: the name is invalid or is already used by a different restore point.
     """
     point = NamedPoint(revision, time_text(time.time_ns() // 1_000_000), index)
     if not archive.put_named_point(name, point):
-        raise InvalidArgument(f"the mark {name} already exists: choose another name")
+        raise InvalidArgument(f"a mark named {name} already exists: choose a different name")
     return point
 
 
 def is_archived(archive: StoredArchive, point: NamedPoint, seconds: float) -> bool:
-    """Return whether the archive has a point; waits up to ``seconds`` for it."""
+    """Wait up to ``seconds`` for a restore point to appear in the archive, and return whether it did."""
     until = time.monotonic() + seconds
     while not _has(archive, point):
         if time.monotonic() >= until:

@@ -1,4 +1,4 @@
-"""Reads a member's checkpoints, and the store of a cleanly stopped member. Writes nothing and takes no lock."""
+"""Provides read-only, lock-free access to a member's checkpoints and, after a clean shutdown, its store."""
 
 from __future__ import annotations
 
@@ -22,7 +22,7 @@ from zetcd.runtime.lmdb.backend import LmdbBackend
 from zetcd.runtime.lmdb.checkpoint import describe_tables
 from zetcd.runtime.lmdb.trust import is_trusted
 
-#: A witness value that matches no running member, so that a store is trusted only after a clean stop.
+#: A witness value that never matches a running member, so the store is only trusted after a clean shutdown.
 _NO_WITNESS: Final = "another process"
 
 
@@ -30,12 +30,12 @@ _NO_WITNESS: Final = "another process"
 def restored_checkpoint(
     files: CheckpointFiles, name: CheckpointName, keys: EncryptionKeys | None, scratch: Path | None
 ) -> Iterator[LmdbBackend]:
-    """Yield a temporary store under ``scratch``, restored from a checkpoint.
+    """Restore a checkpoint into a temporary store under ``scratch``, and yield the store.
 
     Raises:
         CorruptCheckpoint: the file is damaged.
-        MissingEncryptionKey: its key is missing.
-        OSError: the member has removed the file, or there is no room.
+        MissingEncryptionKey: the checkpoint's encryption key is unavailable.
+        OSError: the member has removed the file, or there is not enough disk space.
     """
     with tempfile.TemporaryDirectory(prefix="zetcd-checkpoint-", dir=scratch) as directory:
         files.restore(name, directory, keys)
@@ -44,11 +44,11 @@ def restored_checkpoint(
 
 
 def disk_keys_of(files: CheckpointFiles, name: CheckpointName) -> tuple[str, ...]:
-    """Return the ids of the disk keys that a checkpoint needs, sorted.
+    """Return the sorted ids of the disk keys required to read a checkpoint.
 
     Raises:
         CorruptCheckpoint: the file is damaged.
-        OSError: the member has removed it.
+        OSError: the member has removed the file.
     """
     content = files.verify(name).description.content
     ids = _keys_in_pages(Path(files.path(str(name)))) if content is None else (content.key_id,)
@@ -56,7 +56,10 @@ def disk_keys_of(files: CheckpointFiles, name: CheckpointName) -> tuple[str, ...
 
 
 def _keys_in_pages(path: Path) -> tuple[int, ...]:
-    """Return the keys listed in a format 1 checkpoint. Verify the file first, because LMDB does not."""
+    """Return the encryption key ids listed in a format 1 checkpoint.
+
+    The caller must verify the file first, because LMDB does not.
+    """
     try:
         with closing(_opened(path, None, has_values=False)) as backend, backend.read() as tables:
             return load_encryption_keys(tables)
@@ -79,12 +82,13 @@ def _opened(path: Path, keys: EncryptionKeys | None, *, has_values: bool) -> Lmd
 
 
 def state_at_clean_stop(store_dir: Path) -> tuple[SnapshotMetadata, Revision] | None:
-    """Return the last applied entry and the revision of a member that stopped cleanly; None for any other member."""
+    """Return a member's last applied entry and revision, or None if it has not shut down cleanly."""
     try:
         if not is_trusted(store_dir, _NO_WITNESS):
             return None
         tables = describe_tables(str(store_dir / TABLES_NAME), map_bytes=MAP_BYTES_MIN)
-        # Check again after reading. A starting member changes the marker before it changes any page.
+        # Check again in case the member started during the read. On startup, it updates the marker before modifying any
+        # page.
         return (tables.snapshot, tables.revision) if is_trusted(store_dir, _NO_WITNESS) else None
     except (OSError, NotCapable, lmdb.Error):
         return None

@@ -1,4 +1,4 @@
-"""Reads a member's progress from its supervisor, or from its store after a clean stop."""
+"""Reads a member's progress from its supervisor, or from its store after a clean shutdown."""
 
 from __future__ import annotations
 
@@ -15,7 +15,7 @@ from zetcd.messages.state import EncryptionProgress
 from zetcd.supervision.node_status import NodeStatus
 from zetcd.supervision.status_query import ask
 
-#: An upper bound on the time that the verdict takes to show a lagging member as behind.
+#: The maximum time it takes for the health verdict to show that a member is lagging.
 _REPORT_SECONDS_MAX: Final = 10.0
 
 
@@ -25,24 +25,25 @@ class Seen(NamedTuple):
     said: Said | None = None
     applied: Applied | None = None
     has_leader: bool = False
-    #: The id of the store's only disk key. It is empty if no key is needed, and None if the key is unknown or changing.
+    #: The id of the disk key that the whole store is encrypted with. It is empty if no key is required, and None if the
+    #: key is unknown or being changed.
     disk_key: str | None = None
-    #: The previous release needs a base backup at this entry or a later one; 0 if there is no downgrade.
+    #: During a downgrade, the previous release requires a base backup at or after this index. Otherwise, this is 0.
     downgrade_index: Index = 0
-    #: The id of the member's history, or an empty string if it is unknown.
+    #: The member's history id, or an empty string if unknown.
     history: str = ""
-    #: The longest time that the member takes to learn of a commit; None unless it is up to date with a leader that
-    #: has a quorum.
+    #: The maximum time it takes for the member to learn of a commit. This is None unless the member is caught up with a
+    #: leader that has a quorum.
     lag_seconds_max: float | None = None
 
     @property
     def is_running(self) -> bool:
-        """Whether the member answered the poll."""
+        """Whether the member responded to the poll."""
         return self.said is not None
 
 
 def seen_of(status: NodeStatus | None) -> Seen:
-    """Extract the log position from a node's status, which is None if the node did not answer."""
+    """Extract the log position from a node's status. ``status`` is None if the node did not respond."""
     if status is None:
         return Seen()
     raft, wal, apply = status.states.raft, status.states.wal, status.states.apply
@@ -70,7 +71,10 @@ def _lag_seconds_max(verdict: Verdict | None, config: Config) -> float | None:
 
 
 def poll(config: Config, every: float = 0.0) -> Seen:
-    """Return the member's progress. A continuous archiver also sends the member its interval, ``every``."""
+    """Query the member's progress.
+
+    A continuous archiver also reports its archiving interval, ``every``, to the member.
+    """
     status = ask(config, archives_every=every).status
     if status is not None:
         return seen_of(status)._replace(lag_seconds_max=_lag_seconds_max(status.verdict, config))

@@ -15,36 +15,38 @@ from zetcd.core.archive.segment import Timestamp
 from zetcd.core.archive.times import time_text
 from zetcd.errors import CorruptArchive, NotArchived
 
-#: The user is warned if the requested time is further than this from the last successful poll. Polls run every second.
+#: Warn the user if the requested time is more than this long after the last successful poll. Polls run once per second.
 _UNSEEN_MS_MAX: Final = 3000
-#: Extra segments to read after a bisection, because members' segments overlap and their clocks differ.
+#: The number of extra segments to read after a binary search, because segments from different members overlap and the
+#: members' clocks differ.
 _SEGMENTS_AHEAD: Final = 16
 
 
 @dataclass(frozen=True, slots=True)
 class Target:
-    """The point to restore. If no field is set, that is the newest state."""
+    """The point that the user asked to restore to. If no field is set, the latest state is restored."""
 
     revision: Revision | None = None
     wall_ms: int | None = None
-    #: The last entry to restore. If this is 0 and ``revision`` is set, the restore stops just before the next revision.
+    #: The index of the last entry to restore. If this is 0 and ``revision`` is set, the restore stops just before the
+    #: revision that follows ``revision``.
     index: Index = 0
 
 
 @dataclass(frozen=True, slots=True)
 class RestorePoint:
-    """A point that can be restored."""
+    """A point in the archive that the store can be restored to."""
 
     route: Route
     index: Index
-    #: The last revision to restore; None for no limit.
+    #: The last revision to restore, or None for no limit.
     revision: Revision | None = None
-    #: A note about this point for the user.
+    #: A message to show the user about this restore point.
     note: str = ""
 
     @property
     def token(self) -> str:
-        """A token that gives the new cluster a different id from the archived cluster."""
+        """A cluster token that ensures that the new cluster's id differs from the archived cluster's id."""
         return f"at-{self.index}" if self.revision is None else f"revision-{self.revision}"
 
 
@@ -52,8 +54,8 @@ def find(archive: StoredArchive, target: Target) -> RestorePoint:
     """Resolve a target to a restore point in the archive.
 
     Raises:
-        NotArchived: the archive lacks that point; the message lists what can be restored.
-        CorruptArchive, ArchiveMismatch: the archive cannot be used.
+        NotArchived: the target is not in the archive. The error message lists what can be restored.
+        CorruptArchive, ArchiveMismatch: the archive is unusable.
     """
     contents = archive.contents()
     if target.revision is not None:
@@ -63,12 +65,14 @@ def find(archive: StoredArchive, target: Target) -> RestorePoint:
     if target.index:
         if (found := route_to(contents, target.index)) is None:
             there = ", ".join(f"{each.first} to {each.last}" for each in spans(contents))
-            raise NotArchived(f"the archive lacks entry {target.index}; it has: {there or 'none'}")
+            raise NotArchived(
+                f"entry {target.index} is not in the archive; available entries: {there or 'none'}"
+            )
         return RestorePoint(found, target.index)
     route = max(routes(contents), key=lambda each: (each.last, each.first), default=None)
     if route is None:
         raise NotArchived("the archive has no base backup yet")
-    note = "a segment is missing in the archive, and this is the last state before it"
+    note = "a segment is missing from the archive, so the last state before the gap is used"
     return RestorePoint(route, route.last, note=note if is_broken(contents) else "")
 
 
@@ -87,8 +91,8 @@ def _at_revision(
             continue
         if route.last < index:
             raise NotArchived(
-                f"the mark is at entry {index}, and the archive has the entries before it only up to {route.last}: "
-                "the rest is not archived yet, or was pruned"
+                f"the mark is at entry {index}, but the archived entries leading up to it stop at entry "
+                f"{route.last}: the rest have not been archived yet or have been pruned"
             )
         return RestorePoint(route, index or route.last, revision)
     if damage is not None:
@@ -96,8 +100,10 @@ def _at_revision(
     if not first:
         raise NotArchived("the archive has no base backup yet")
     if first <= revision:
-        raise NotArchived(f"the archive begins after the mark; try --to-revision {revision}")
-    raise NotArchived(f"the archive begins at revision {first}, after revision {revision}")
+        raise NotArchived(
+            f"the mark predates the start of the archive; try --to-revision {revision}"
+        )
+    raise NotArchived(f"revision {revision} is too old: the archive begins at revision {first}")
 
 
 def _at_time(archive: StoredArchive, contents: Contents, wall_ms: int) -> RestorePoint:
@@ -114,7 +120,7 @@ def _at_time(archive: StoredArchive, contents: Contents, wall_ms: int) -> Restor
                 note = f"changes after {time_text(timestamp.wall_ms)} may be missing. {damage}"
             return RestorePoint(route, timestamp.index, note=note)
         elif any(each.first < each.last < timestamp.index for each in spans(contents)):
-            raise NotArchived(f"the time {time_text(wall_ms)} is in a gap of the archive")
+            raise NotArchived(f"the time {time_text(wall_ms)} falls within a gap in the archive")
         else:
             break
     if damage is not None:
@@ -125,7 +131,10 @@ def _at_time(archive: StoredArchive, contents: Contents, wall_ms: int) -> Restor
 def _timestamps_backwards(
     archive: StoredArchive, segments: Sequence[SegmentName], wall_ms: int
 ) -> Iterator[Timestamp | CorruptArchive]:
-    """Yield timestamps from a little after ``wall_ms`` back to the first one, and errors for damaged segments."""
+    """Yield timestamps in reverse order, starting shortly after ``wall_ms``.
+
+    For a damaged segment, yield the error instead.
+    """
 
     def begins_ms(segment: SegmentName) -> int:
         try:
@@ -153,14 +162,14 @@ def _at_base(
         if not begins:
             raise NotArchived("the archive has no timestamps: use --to-revision")
         raise NotArchived(
-            f"the archive begins at {time_text(min(begins) + 999)}, after {time_text(wall_ms)}"
+            f"{time_text(wall_ms)} is too early: the archive begins at {time_text(min(begins) + 999)}"
         )
     base = older[-1]
     manifest, route = manifests[base], route_to(contents, base.index)
-    assert route is not None, "a base backup leads to itself"
+    assert route is not None, "a base backup's own index must be restorable"
     note = (
-        "only base backups are kept for that period: this is the base backup of "
-        f"{time_text(manifest.state_ms)}, without the changes after it"
+        "only base backups are retained for that period: using the base backup from "
+        f"{time_text(manifest.state_ms)}, which does not include later changes"
     )
     if later is not None and route.segments and manifest.time_ms:
         note = _note(route, Timestamp(0, manifest.time_ms, base.index), later, wall_ms)
@@ -168,17 +177,18 @@ def _at_base(
 
 
 def _note(route: Route, timestamp: Timestamp, later: Timestamp | None, wall_ms: int) -> str:
-    """Describe the uncertainty of restoring to a time between two timestamps."""
+    """Return a note explaining what may be missing when restoring to a time between two timestamps."""
     seen = time_text(timestamp.wall_ms)
     if later is None:
-        return f"the last change in the archive is from {seen}"
+        return f"the most recent change in the archive was recorded at {seen}"
     if later.index > route.last:
-        return f"the archive has a gap after {seen}: this is the state before the gap"
+        return f"the archive has a gap after {seen}, so the last state before the gap is used"
     exact_ms = later.since_ms or timestamp.wall_ms
     if wall_ms - exact_ms <= _UNSEEN_MS_MAX:
         return ""
     return (
-        f"changes of up to {(wall_ms - exact_ms + 999) // 1000} s before that time may be missing: between "
-        f"{time_text(exact_ms)} and {time_text(later.wall_ms)} the archiver or its member was down or behind. "
-        "zetcd backup log shows the later revisions, and --to-revision reaches each of them"
+        f"changes made up to {(wall_ms - exact_ms + 999) // 1000} s before the requested time may be missing, "
+        f"because the archiver or its member was down or lagging between {time_text(exact_ms)} and "
+        f"{time_text(later.wall_ms)}. Use zetcd backup log to list the later revisions and --to-revision to "
+        "select one"
     )

@@ -1,6 +1,6 @@
-"""Polls the member every second, even while the archiver waits for the object store or pauses after a failure.
+"""Polls the member every second, even while the archiver is blocked on the object store or backing off.
 
-The polls provide timestamps for the changes, and show the member that its archiver is running.
+Polling provides the timestamps for archived changes, and lets the member know that its archiver is running.
 """
 
 from __future__ import annotations
@@ -15,26 +15,26 @@ from typing import Final, NamedTuple
 from zetcd.backup.member_state import Seen
 from zetcd.common.scalars import Index
 
-#: Interval between polls of the log. It is also the precision of a point-in-time restore.
+#: The interval between log polls. This also determines the precision of point-in-time restores.
 POLL_SECONDS: Final = 1.0
-#: The background thread polls if the archiver's own poll is overdue by this much.
+#: How late the archiver's own poll can be before the background thread polls instead.
 _LATE_SECONDS: Final = 0.2
-#: Maximum number of polls kept: five hours of constant writes. Beyond that, every other poll of the older half is
-#: dropped.
+#: The maximum number of poll results to retain, enough for five hours of continuous writes. When the limit is reached,
+#: every other result in the older half is dropped.
 POLLS_MAX: Final = 18_000
 
 
 class Poll(NamedTuple):
-    """The member's answer to one poll."""
+    """The result of polling the member once."""
 
-    #: Sequence number of the poll. It increases even if the clock goes back.
+    #: The poll's sequence number, which increases even if the clock moves backward.
     number: int
     wall_ms: int
     seen: Seen
 
     @property
     def committed(self) -> Index:
-        """The last entry that was reported as committed or applied."""
+        """The highest index that the member reported as committed or applied."""
         said, applied = self.seen.said, self.seen.applied
         return max(said.committed if said else 0, applied.index if applied else 0)
 
@@ -44,7 +44,7 @@ def _wall_ms() -> int:
 
 
 class Polls:
-    """The polls whose entries are not archived yet. This class is thread-safe."""
+    """Stores poll results until the corresponding entries are archived. This class is thread-safe."""
 
     def __init__(self, ask: Callable[[], Seen], wall_ms: Callable[[], int] = _wall_ms) -> None:
         self._ask = ask
@@ -56,7 +56,7 @@ class Polls:
         self._polled_at = float("-inf")
 
     def poll(self) -> Seen:
-        """Ask the member, and keep the answer with its time."""
+        """Poll the member and record its response with a timestamp."""
         with self._lock:
             self._polled_at = time.monotonic()
             seen, kept = self._ask(), self._kept
@@ -64,7 +64,7 @@ class Polls:
                 if self._history:
                     kept.clear()
                 self._history = seen.history
-            # In a run of equal answers, only the first and the last need to be kept.
+            # In a run of identical responses, only the first and last need to be kept.
             if [each.seen for each in kept[-2:]] == [seen, seen]:
                 kept.pop()
             if len(kept) >= POLLS_MAX:
@@ -74,25 +74,28 @@ class Polls:
             return seen
 
     def after(self, number: int) -> list[Poll]:
-        """Return the polls that came after the one with this number."""
+        """Return the polls whose sequence number is greater than ``number``."""
         with self._lock:
             return self._kept[bisect_right(self._kept, number, key=lambda each: each.number) :]
 
     def forget(self, archived: Index) -> None:
-        """Drop the polls of archived entries, except the last, which bounds the time of the next change."""
+        """Discard the poll results for archived entries.
+
+        The most recent of these results is kept as a lower bound on the time of the next change.
+        """
         with self._lock:
             kept = self._kept
             newer = (at for at, each in enumerate(kept) if each.committed > archived)
             del kept[: max(0, next(newer, len(kept)) - 1)]
 
     def clear(self) -> None:
-        """Drop all polls, because they may describe another line of data."""
+        """Discard all poll results, because they may belong to a different fork of the history."""
         with self._lock:
             self._kept.clear()
 
     @contextmanager
     def every_second(self) -> Iterator[None]:
-        """Within the block, poll from a thread whenever the archiver does not poll in time."""
+        """While the context is active, poll from a background thread whenever the archiver's own poll is late."""
         stop = Event()
         thread = Thread(target=self._fill_in, args=(stop,), name="polls")
         thread.start()
@@ -110,7 +113,7 @@ class Polls:
             if left > 0:
                 stop.wait(left)
                 continue
-            # The archiver's own poll meets the same error, and reports it.
+            # The archiver's own poll will hit the same error and report it.
             with suppress(Exception):
                 self.poll()
             own_at = self._polled_at

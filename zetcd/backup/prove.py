@@ -1,8 +1,9 @@
-"""Proves an archive: restores its newest state, and compares the hash with that of the cluster.
+"""Runs a proof: restores the archive's latest state and compares its hash with the cluster's.
 
-The hash is HashKV, which covers every key and its history at one revision. ``zetcd backup prove`` gets it from the
-running cluster, and compacts the restored store as far as the cluster has compacted. ``zetcd backup run`` computes it
-from a new checkpoint of its member, and so needs no endpoint or password.
+The comparison uses HashKV, which covers every key and its history at a given revision. ``zetcd backup prove`` requests
+the hash from the running cluster, and compacts the restored store to the cluster's compaction revision.
+``zetcd backup run`` computes the hash from a fresh checkpoint on its member, so it does not require an endpoint or a
+password.
 """
 
 from __future__ import annotations
@@ -40,7 +41,7 @@ from zetcd.telemetry.metrics import DEFINITIONS
 
 _PAUSE_SECONDS: Final = 1.0
 
-#: The metrics in the file for node_exporter, with their descriptions.
+#: The metrics written to the node_exporter file, with their help texts.
 METRICS: Final = {
     name: DEFINITIONS[name].help
     for name in (
@@ -53,20 +54,20 @@ METRICS: Final = {
 
 
 class Proof(NamedTuple):
-    """The result of a successful proof, in which the restored store matched the cluster's."""
+    """The result of a trial restore in which the restored store matched the cluster's store."""
 
     revision: Revision
     hash: int
 
 
 class Live(NamedTuple):
-    """The running cluster."""
+    """The running cluster that the restored store is compared with."""
 
-    #: The cluster's revision when the proof began, which the archive must reach.
+    #: The cluster's revision at the start of the proof. The archive must catch up to this revision.
     revision: Revision
     #: A function that returns the cluster's hash at a revision.
     hash_at: Callable[[Revision], HashKVResponse]
-    #: Seconds to wait for the archive.
+    #: How long to wait for the archive to catch up, in seconds.
     patience: float = 30.0
 
 
@@ -77,13 +78,13 @@ def prove(
     progress: Progress,
     pause: Callable[[float], None] = time.sleep,
 ) -> Proof:
-    """Wait until the archive has the cluster's revision, restore its newest state, and compare it with the cluster.
+    """Wait for the archive to catch up, then restore its latest state and compare it with the cluster.
 
     Raises:
-        CorruptArchive: they differ, or the archive is damaged.
+        CorruptArchive: the restored store does not match the cluster, or the archive is damaged.
         NotArchived: the archive is behind the cluster.
-        ZetcdError: the cluster does not answer, or refuses.
-        OSError: the archive cannot be reached, or there is no room.
+        ZetcdError: the cluster did not respond or rejected the request.
+        OSError: the archive is unreachable, or there is not enough disk space.
     """
     point, revision, theirs = _caught_up(archive, live, scratch, progress, pause)
     with _restored(archive, point, scratch, progress) as replay:
@@ -98,20 +99,22 @@ def _caught_up(
     progress: Progress,
     pause: Callable[[float], None],
 ) -> tuple[RestorePoint, Revision, HashKVResponse]:
-    """Wait until the archive reaches ``live.revision``; return that point, its revision and the cluster's hash."""
+    """Wait until the archive reaches ``live.revision``.
+
+    Return the restore point, its revision and the cluster's hash at that revision.
+    """
     reason, counted = "", Timestamp(0, 0, 0)
     for left in reversed(range(int(live.patience / _PAUSE_SECONDS) + 1)):
         end = find(archive, Target())
         known = _newest_known(archive, end)
         if known.revision < live.revision and known.index < end.index:
-            # The member did not report the revision of the last entries, so only a restore can determine it.
+            # The member did not report a revision for the latest entries, so the only way to find it is to restore
+            # them.
             if not counted.index or (not left and counted.index != end.index):
                 with _restored(archive, end, scratch, progress) as replay:
                     counted = Timestamp(0, 0, end.index, replay.state.current_revision)
             known = max(known, counted, key=lambda each: each.index)
-        reason = (
-            f"the archive ends at revision {known.revision}, and the cluster is at {live.revision}"
-        )
+        reason = f"the archive ends at revision {known.revision}, but the cluster is at revision {live.revision}"
         reason += f" ({end.note})" if end.note else ""
         try:
             if known.revision >= live.revision:
@@ -121,21 +124,22 @@ def _caught_up(
                     live.hash_at(known.revision),
                 )
         except Compacted:
-            reason = f"the cluster has compacted its history beyond revision {known.revision}, where the archive ends"
-        except FutureRev:
             reason = (
-                f"the archive is at revision {known.revision}, which the cluster has not reached"
+                f"the archive ends at revision {known.revision}, but the cluster has already compacted its "
+                "history past that revision"
             )
+        except FutureRev:
+            reason = f"the archive is at revision {known.revision}, but the cluster has not reached that revision"
         if left:
             pause(_PAUSE_SECONDS)
     raise NotArchived(
-        f"{reason}, after a wait of {live.patience:g} s: check that zetcd backup run is running for this cluster, "
-        "and read its log"
+        f"{reason}; gave up after waiting {live.patience:g} s. Make sure that zetcd backup run is running for "
+        "this cluster, and check its log"
     )
 
 
 def _newest_known(archive: StoredArchive, end: RestorePoint) -> Timestamp:
-    """Return the last entry on the route to ``end`` whose revision is known without a restore."""
+    """Return the latest entry up to ``end`` whose revision is known without performing a restore."""
     route = end.route
     for segment in reversed(route.segments):
         for known in reversed(archive.description(segment).marks):
@@ -153,13 +157,13 @@ def prove_with_checkpoint(
     scratch: Path | None,
     progress: Progress,
 ) -> Proof:
-    """Restore the archive up to a checkpoint of the member, compare the two, and record the outcome.
+    """Restore the archive up to one of the member's checkpoints, compare the two, and record the result.
 
-    If the checkpoint is itself a base backup, the restore starts from the previous one, so that the segments between
-    them are verified too.
+    If the checkpoint is itself a base backup, the restore starts from the previous base backup, so that the segments
+    between the two are also verified.
 
     Raises:
-        CorruptArchive, NotArchived, ArchiveMismatch, MissingEncryptionKey, CorruptCheckpoint, OSError: as `prove`.
+        CorruptArchive, NotArchived, ArchiveMismatch, MissingEncryptionKey, CorruptCheckpoint, OSError: see `prove`.
     """
     keys = disk_keys(archive.keys.disk_key_file)
     with restored_checkpoint(files, name, keys, scratch) as backend:
@@ -176,7 +180,7 @@ def prove_with_checkpoint(
             raise NotArchived(f"entry {name.index} cannot be restored: a segment is missing")
         earlier = next((each for each in leading if each.first < name.index), leading[0])
         if earlier != leading[0]:
-            # The earlier base backup may need a retired key.
+            # The earlier base backup may require a key that has been retired.
             with suppress(ArchiveMismatch, MissingEncryptionKey):
                 return record(compared(RestorePoint(earlier, name.index)))
         return record(compared(RestorePoint(leading[0], name.index)))
@@ -186,11 +190,11 @@ def prove_with_checkpoint(
 def recording(
     archive: StoredArchive, note: Callable[[str], None] | None = None
 ) -> Iterator[Callable[[Proof], Proof]]:
-    """Yield a function that records a proof in the archive. A failed proof is also recorded.
+    """Yield a function that records a successful proof in the archive. Failed proofs are recorded automatically.
 
     Args:
-        archive: the archive to prove.
-        note: receives a message if the archive cannot be written. If None, an error is raised instead.
+        archive: the archive being checked.
+        note: called with a message if writing to the archive fails. If None, the error is raised instead.
     """
 
     def record(revision: Revision) -> None:
@@ -199,7 +203,7 @@ def recording(
         except OSError as error:
             if note is None:
                 raise
-            note(f"the proof is not recorded in the archive: {error}")
+            note(f"could not record the proof result in the archive: {error}")
 
     def passed(proof: Proof) -> Proof:
         record(proof.revision)
@@ -227,20 +231,20 @@ def _compared(replay: ArchiveReplay, revision: Revision, theirs: int) -> Proof:
     state = replay.state
     if state.current_revision != revision:
         raise CorruptArchive(
-            f"entry {state.consistent_index} leads to revision {state.current_revision}, and the member was at "
-            f"{revision}"
+            f"replaying up to entry {state.consistent_index} produced revision {state.current_revision}, but the "
+            f"member was at revision {revision}"
         )
     found = hash_of(replay.backend, revision).hash
     if found != theirs:
         raise CorruptArchive(
-            f"the restored store differs from the cluster at revision {revision}: hash {found}, not {theirs}. "
-            "If zetcd backup verify passes, the cluster may run on an old copy of its disk"
+            f"the restored store differs from the cluster at revision {revision}: expected hash {theirs}, got "
+            f"{found}. If zetcd backup verify passes, the cluster may be running on an old copy of its disk"
         )
     return Proof(revision, found)
 
 
 def write_metrics(file: Path, archive: StoredArchive, proof: Proof | None, now: float) -> None:
-    """Atomically write the outcome for node_exporter. Pass None for a failed proof.
+    """Atomically write the proof result to a metrics file for node_exporter. Pass None if the proof failed.
 
     Raises:
         OSError: the file cannot be written.
@@ -258,7 +262,7 @@ def write_metrics(file: Path, archive: StoredArchive, proof: Proof | None, now: 
     partial = file.with_name(f".{file.name}.{os.getpid()}")
     try:
         partial.write_text("".join(lines))
-        # node_exporter reads the file as another user.
+        # node_exporter runs as a different user and must be able to read the file.
         partial.chmod(0o644)
         partial.replace(file)
     finally:

@@ -1,6 +1,7 @@
-"""``zetcd backup prune``: removes the files that no point within the retention period needs.
+"""``zetcd backup prune``: removes files that are not needed for restores within the retention period.
 
-Files are removed only after the base backups that replace them are verified, and never if the last proof failed.
+Files are removed only after the base backups that replace them have been verified. Nothing is removed if the most
+recent proof failed.
 """
 
 from __future__ import annotations
@@ -26,24 +27,27 @@ class Pruned(NamedTuple):
     #: The number of base backups and segments removed.
     files: int = 0
     bytes: int = 0
-    #: Nothing can be removed because the archive has too few base backups.
+    #: True if nothing could be removed because the archive has too few base backups.
     lacks_bases: bool = False
     #: Marks that can no longer be restored.
     marks: tuple[str, ...] = ()
-    #: How many of these files are daily or weekly base backups that an earlier pruning kept.
+    #: The number of removed files that were daily or weekly base backups retained by an earlier pruning run.
     long_term: int = 0
 
 
 def prune(
     archive: StoredArchive, retention: Retention, now: float, progress: Progress, *, removes: bool
 ) -> Pruned:
-    """Remove the files that have expired at ``now`` (seconds since 1970), or only count them if ``removes`` is False.
+    """Remove the files that have expired as of ``now`` (Unix time in seconds).
 
-    Base backups are removed first, so that the remaining ones stay restorable after an interruption.
+    If ``removes`` is False, only count them.
+
+    Base backups are removed before segments, so that all remaining base backups can still be restored if pruning is
+    interrupted.
 
     Raises:
-        CorruptArchive: a base backup that would be kept is damaged, or the last proof has failed.
-        ArchiveMismatch, OSError: the archive cannot be used.
+        CorruptArchive: a base backup that would be retained is damaged, or the most recent proof failed.
+        ArchiveMismatch, OSError: the archive is unusable.
     """
     sizes, cutoff_ms = archive.sizes(), int((now - retention.seconds) * 1000)
     contents = Contents.of(sizes)
@@ -82,12 +86,15 @@ def _outside(archive: StoredArchive, contents: Contents, cutoff_ms: int) -> Cont
     try:
         return dispensable(contents, find(archive, Target(wall_ms=cutoff_ms)).index)
     except NotArchived:
-        # The time is before the start of the archive, or in a gap.
+        # The cutoff time is before the start of the archive or falls within a gap.
         return Contents((), ())
 
 
 def _manifest(archive: StoredArchive, contents: Contents, base: BaseName) -> Manifest:
-    """Return a base backup's manifest. Version 0.2.0 wrote none, so the time then comes from the adjacent segments."""
+    """Return a base backup's manifest.
+
+    Version 0.2.0 did not write manifests, so for its backups the time is taken from adjacent segments.
+    """
     if (found := archive.records.manifest(base)) is not None:
         return found
     time_ms = archive.time_of(base.index, contents)
@@ -105,13 +112,13 @@ def _require_no_failed_proof(names: dict[str, int]) -> None:
     seconds, revision = last_proof(names)
     if seconds and not revision:
         raise CorruptArchive(
-            f"the last proof, at {time_text(seconds * 1000)}, failed, so nothing is removed: older files may be the "
-            "only good ones. Fix the cause, and run zetcd backup prove"
+            f"nothing was removed, because the last proof failed at {time_text(seconds * 1000)} and the older "
+            "files may be the only intact ones. Fix the cause, then run zetcd backup prove"
         )
 
 
 def _lost_marks(archive: StoredArchive, contents: Contents, oldest: BaseName) -> tuple[str, ...]:
-    """Return the marks that pruning makes unrestorable, because they precede the oldest remaining base backup."""
+    """Return the marks that pruning invalidates because they predate the oldest remaining base backup."""
     points = archive.named_points()
     if not points:
         return ()

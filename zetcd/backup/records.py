@@ -1,4 +1,4 @@
-"""Reads and writes the JSON files of one archive: its history, manifests and key periods."""
+"""Reads and writes an archive's JSON metadata files: the history record, manifests and key periods."""
 
 from __future__ import annotations
 
@@ -24,18 +24,21 @@ from zetcd.core.archive.object_names import BaseName
 from zetcd.errors import CorruptArchive
 
 _Record = TypeVar("_Record", bound=msgspec.Struct)
-#: Maximum number of cached files. The files never change.
+#: The maximum number of files to cache. The files are immutable.
 _CACHED_MAX = 10_000
 
 
 class Records:
-    """The files that `zetcd.core.archive.manifests` describes. Damaged manifests and periods count as missing."""
+    """Provides access to the metadata files defined in `zetcd.core.archive.manifests`.
+
+    Damaged manifests and key periods are treated as missing.
+    """
 
     def __init__(self, store: ObjectStore, folder: str) -> None:
         self._store = store
         self._folder = folder
         self._cache: dict[str, bytes] = {}
-        #: What was wrong with the files that were read, by name.
+        #: The error for each damaged file found so far, keyed by file name.
         self.damage: dict[str, str] = {}
 
     def _read(self, name: str, kind: type[_Record]) -> _Record | None:
@@ -54,7 +57,7 @@ class Records:
         return record
 
     def _put(self, name: str, record: msgspec.Struct) -> None:
-        """Write a file unless it exists, and verify that the object store has kept it."""
+        """Write a file if it does not exist yet, and verify that it was actually stored."""
         path, content = self._folder + name, encode_record(record)
         self._cache.pop(name, None)
         if not self._store.put(path, [content]):
@@ -63,39 +66,46 @@ class Records:
             if self._store.size(path) == len(content):
                 return
         self._store.delete(path)
-        raise OSError(f"{path}: the object store accepted it, but did not keep it: it may be full")
+        raise OSError(
+            f"{path}: the object store accepted the file but did not store it; the store may be full"
+        )
 
     def history(self) -> HistoryRecord | None:
-        """Return the history record, or None if it is damaged, or the archive is empty or from version 0.2.0."""
+        """Return the archive's history record.
+
+        Return None if the record is damaged, or if the archive is empty or was written by version 0.2.0.
+        """
         self._cache.pop(HISTORY_NAME, None)
         return self._read(HISTORY_NAME, HistoryRecord)
 
     def claim(self, record: HistoryRecord) -> bool:
-        """Record the history if the archive has none yet; return whether the archive belongs to that history."""
+        """Write the history record if there is none yet, and return whether the archive belongs to that history."""
         if (found := self.history()) is None:
             if self.damage.pop(HISTORY_NAME, None):
                 self._store.delete(self._folder + HISTORY_NAME)
             self._put(HISTORY_NAME, record)
             found = self.history()
         if found is None:
-            raise OSError(f"the object store accepted {HISTORY_NAME}, but does not return it")
+            raise OSError(
+                f"the object store accepted {HISTORY_NAME}, but the file cannot be read back"
+            )
         return found.history_id == record.history_id
 
     def manifest(self, base: BaseName) -> Manifest | None:
-        """Return the manifest of a base backup, if it has one."""
+        """Return a base backup's manifest, or None if it has none."""
         return self._read(manifest_name(base), Manifest)
 
     def manifests(self, bases: Iterable[BaseName]) -> dict[BaseName, Manifest]:
-        """Return all existing manifests."""
+        """Return the manifests for the given base backups, skipping any that are missing."""
         found = ((each, self.manifest(each)) for each in bases)
         return {base: manifest for base, manifest in found if manifest is not None}
 
     def put_manifest(self, base: BaseName, manifest: Manifest) -> None:
-        """Write a manifest, unless there is one."""
+        """Write a manifest unless one already exists."""
         self._put(manifest_name(base), manifest)
 
     def periods(self, names: Iterable[str]) -> list[KeyPeriod]:
-        """Return the key periods among the names of the archive's objects, ascending."""
+        """Read the key period files among the given object names, and return them in ascending order."""
         found = (self._read(each, KeyPeriod) for each in sorted(periods_among(names)))
         return [each for each in found if each is not None]
 

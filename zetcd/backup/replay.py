@@ -1,6 +1,7 @@
-"""Rebuilds a store at a past point by replaying entries on a base backup.
+"""Rebuilds the store as of an earlier point by replaying log entries on top of a base backup.
 
-It uses the apply actor's state machine, so leases expire and history is compacted exactly as in the log.
+The replay uses the apply actor's state machine, so lease expirations and compactions happen exactly as recorded in the
+log.
 """
 
 from __future__ import annotations
@@ -37,17 +38,20 @@ from zetcd.offline.restore import restored_index
 from zetcd.offline.temporary_store import NOBODY, finish_compaction, new_applier, open_store
 from zetcd.runtime.lmdb.backend import LmdbBackend
 
-#: Entries executed in one transaction.
+#: The number of entries to apply per transaction.
 _ENTRIES_PER_STEP: Final = 512
 _NO_LIMIT: Final = 2**63
 
-#: A callback that receives the index reached, or 0 while a base backup is being read or written.
+#: A progress callback. It receives the current log index, or 0 while a base backup is being read or written.
 Progress = Callable[[Index], None]
 _BATCH_DECODER: Final = decoder_of(ProposalBatch)
 
 
 def disk_keys(file: str) -> EncryptionKeys | None:
-    """Return the keys in ``file``, or else in the file that the environment names, ready to encrypt."""
+    """Load the disk keys from ``file`` and prepare them for encryption.
+
+    If no file is given, use the one specified in the environment.
+    """
     keys = read_keys(file)
     if keys is None:
         return keys_of_environment()
@@ -56,11 +60,11 @@ def disk_keys(file: str) -> EncryptionKeys | None:
 
 
 class _BeyondRevisionError(Exception):
-    """A transaction was discarded because it would have passed the target revision."""
+    """Raised when a transaction is rolled back because it would exceed the target revision."""
 
 
 class _BoundedTransaction:
-    """A write transaction that is discarded if it passes the target revision."""
+    """A write transaction that is rolled back if it exceeds the target revision."""
 
     def __init__(self, transaction: WriteTransaction, revision_max: Revision) -> None:
         self._transaction = transaction
@@ -87,7 +91,7 @@ class _BoundedTransaction:
 
 
 class _BoundedBackend:
-    """A backend that refuses writes beyond a given revision."""
+    """A backend that rejects writes beyond a given revision."""
 
     def __init__(self, backend: LmdbBackend, revision_max: Revision) -> None:
         self._backend = backend
@@ -104,7 +108,7 @@ class _BoundedBackend:
 
 
 class ArchiveReplay:
-    """A store on which archived entries are replayed."""
+    """Replays archived entries into a store."""
 
     def __init__(
         self,
@@ -114,17 +118,18 @@ class ArchiveReplay:
         revision_max: Revision | None = None,
         key_file: str = "",
     ) -> None:
-        """Open the store in ``directory``, which is empty or holds the tables of a base backup.
+        """Open the store in ``directory``, which must be empty or contain the tables from a base backup.
 
         Args:
             directory: the store's directory.
             cluster_id: the archived cluster's id.
-            revision_max: stop just before the revision that follows this one, or None for no limit.
-            key_file: the disk key file. If empty, use the one that the environment names, if any.
+            revision_max: the last revision to replay, or None for no limit. The replay stops just before the next
+                revision.
+            key_file: the disk key file. If empty, use the file specified in the environment, if any.
 
         Raises:
-            DataDirMismatch: the tables are of another cluster or version.
-            MissingEncryptionKey: they are encrypted with a key that is not there.
+            DataDirMismatch: the tables belong to a different cluster or version.
+            MissingEncryptionKey: the tables are encrypted with a key that is unavailable.
         """
         is_restored = any(directory.iterdir())
         self._keys = disk_keys(key_file)
@@ -141,24 +146,24 @@ class ArchiveReplay:
         return self._applier.state
 
     def stored_revision(self) -> Revision:
-        """Return the store's revision, even after an entry has failed to execute."""
+        """Read the current revision from the store. This works even after an entry has failed to apply."""
         with self.backend.read() as transaction:
             return load_state(transaction).current_revision
 
     def advance(
         self, groups: Iterable[Sequence[LogEntry]], last: Index, progress: Progress
     ) -> bool:
-        """Execute consecutive entries up to ``last``, skipping those that the store has already applied.
+        """Apply consecutive entries up to ``last``, skipping any that have already been applied.
 
         Returns:
-            Whether all were executed. False means that the next request would have passed the target revision.
+            True if all entries were applied, or False if the next request would have exceeded the target revision.
 
         Raises:
             InvariantViolation: the entries are inconsistent.
-            MissingEncryptionKey: one is encrypted with a key that is not there.
+            MissingEncryptionKey: an entry is encrypted with a key that is unavailable.
         """
         for group in groups:
-            # Skip entries that the base backup already includes, because decrypting them may need a retired key.
+            # Skip entries that are already in the base backup, because decrypting them may require a retired key.
             known = max(0, self.state.consistent_index + 1 - group[0].index)
             wanted = group[known : max(0, last + 1 - group[0].index)]
             for start in range(0, len(wanted), _ENTRIES_PER_STEP):
@@ -170,7 +175,7 @@ class ArchiveReplay:
         return True
 
     def _is_done(self, entries: Sequence[LogEntry]) -> bool:
-        """Execute entries in one transaction. If they pass the target revision, roll back and return False."""
+        """Apply entries in one transaction. If they exceed the target revision, roll back and return False."""
         try:
             self._applier.apply_entries(entries, now=0.0)
         except _BeyondRevisionError:
@@ -179,7 +184,10 @@ class ArchiveReplay:
         return True
 
     def _go_to_the_limit(self, entries: Sequence[LogEntry]) -> None:
-        """Execute entries one by one, splitting the entry that passes the target revision into its requests."""
+        """Apply entries one at a time up to the target revision.
+
+        The entry that would exceed the target revision is split into individual requests.
+        """
         for entry in entries:
             if not self._is_done([entry]):
                 for request in requests_of(entry):
@@ -189,29 +197,29 @@ class ArchiveReplay:
                         return
 
     def finish_compaction(self) -> None:
-        """Remove the history that has been compacted."""
+        """Finish any pending compaction by deleting the compacted history."""
         finish_compaction(self._applier)
 
     def compact_to(self, revision: Revision) -> None:
-        """Drop history that another store has dropped already."""
+        """Compact the history up to ``revision``, to match another store."""
         if revision > self.state.compact_revision:
             schedule_compaction(self.state, revision)
         self.finish_compaction()
 
     def clear_alarms(self) -> None:
-        """Remove the alarms, which belong to the members of the archived cluster."""
+        """Clear all alarms, since they apply to members of the archived cluster."""
         with self.backend.write() as transaction:
             table = transaction.table(Table.ALARM)
             for key in [key for key, _ in table.scan(b"", None)]:
                 table.delete(key)
 
     def found(self, identity: Identity, founders: tuple[Member, ...], bump: int) -> None:
-        """Convert the store for a new cluster's member, positioned right after the bootstrap entries.
+        """Prepare the store for a member of a new cluster, as if it had just applied the bootstrap entries.
 
         Args:
             identity: the new member's identity.
             founders: the new cluster's initial members.
-            bump: added to the revision, at which the history is then compacted; 0 changes nothing.
+            bump: the amount to add to the revision. If nonzero, the history is then compacted at the new revision.
         """
         state = self.state
         if bump:
@@ -228,7 +236,7 @@ class ArchiveReplay:
 def requests_of(entry: LogEntry) -> Iterator[LogEntry]:
     """Split ``entry`` into entries with the same index, each of which creates at most one revision.
 
-    The entry is divided because the wanted revision may be in the middle of it.
+    Splitting is necessary because the target revision may fall in the middle of an entry.
     """
     if entry.type is not EntryType.NORMAL or not entry.data:
         yield entry

@@ -66,7 +66,7 @@ from zetcd.runtime.files.checkpoints import TABLES_NAME, CheckpointFiles, Verifi
 from zetcd.runtime.files.durable import OSFileSystem
 from zetcd.runtime.lmdb.checkpoint import store_maker
 
-#: Bytes of a base backup in one request.
+#: The number of bytes of a base backup to read per request.
 _READ_BYTES: Final = 4 * 1024 * 1024
 _CHECK_NAME: Final = "write-check"
 
@@ -78,8 +78,8 @@ class SealedFile:
         """Read the index of ``file``.
 
         Raises:
-            CorruptArchive: it is damaged.
-            ArchiveMismatch: another version of zetcd wrote it.
+            CorruptArchive: the file is damaged.
+            ArchiveMismatch: the file was written by a different version of zetcd.
         """
         self._file = file
         self._unseal = unseal
@@ -95,7 +95,7 @@ class SealedFile:
         self._slice = (-1, b"")
 
     def pread(self, size: int, offset: int) -> bytes:
-        """Return up to ``size`` bytes from ``offset``; fewer only at the end.
+        """Read ``size`` bytes at ``offset``. Fewer bytes are returned only at the end of the file.
 
         Raises:
             ArchiveMismatch: the key is missing or wrong.
@@ -121,39 +121,42 @@ class SealedFile:
         return self.index.content_bytes
 
     def close(self) -> None:
-        """Do nothing: nothing is open."""
+        """Do nothing, since there are no resources to release."""
 
 
 class Keys(NamedTuple):
-    """The keys with which an archive is written and read."""
+    """The keys used to encrypt and decrypt an archive."""
 
     #: Encrypts new files. If None, they are written unencrypted.
     seal: Cipher | None = None
     #: Decrypts files. If None, only unencrypted files can be restored.
     unseal: Cipher | None = None
-    #: The public keys for which ``seal`` encrypts, sorted.
+    #: The public keys of the recipients used by ``seal``, in sorted order.
     recipients: tuple[str, ...] = ()
-    #: The members' ``encryption-key-file``. If empty, the file named in the environment is used, if any.
+    #: The members' ``encryption-key-file``. If empty, the file specified in the environment is used, if any.
     disk_key_file: str = ""
 
 
 class StoredArchive:
-    """The archive of one history of one cluster."""
+    """Provides access to the archive for a single cluster history."""
 
     def __init__(
         self, store: ObjectStore, cluster_id: int, keys: Keys | None = None, history: str = ""
     ) -> None:
-        """Use a folder that may not exist yet; ``history`` is empty for the cluster's first one."""
+        """Open an archive folder, which does not have to exist yet.
+
+        ``history`` is empty for the cluster's first history.
+        """
         self._store = store
         self.keys = keys or Keys()
         self._folder = folder_of(cluster_id, history)
         self.cluster_id = cluster_id
         self.suffix = history
         self.is_later_history = bool(history)
-        #: A callback for messages about damage that a restore has worked around.
+        #: Called with a message when a restore works around a damaged file.
         self.note: Callable[[str], None] = structlog.get_logger().warning
         self.records = Records(store, self._folder)
-        #: Why the last call of `lines` could not see all folders; empty if it could.
+        #: The permission error from the last call to `lines`, or an empty string if all folders were accessible.
         self.denial = ""
 
     @property
@@ -162,14 +165,15 @@ class StoredArchive:
         return self._folder.removesuffix("/")
 
     def of_history(self, history: str) -> StoredArchive:
-        """Return the archive of a later history with the same cluster id."""
+        """Return the archive for a later history with the same cluster id."""
         return StoredArchive(self._store, self.cluster_id, self.keys, history)
 
     def lines(self, history: str = "") -> list[Line]:
-        """Return the line of data that each folder of this cluster id holds, with the current line last.
+        """Return the `Line` record for each folder that has this cluster id. The current folder comes last.
 
-        If the credentials do not allow that, set `denial`, and return the lines that can be found by name: the first
-        folder and the folders of ``history``, which defaults to the history of this folder.
+        If the credentials do not allow listing all folders, set `denial` and fall back to looking folders up by name.
+        The fallback finds the cluster's first folder and the folders for ``history``, which defaults to this folder's
+        history.
         """
         try:
             folders = filter(None, map(parse_folder, self._store.folders()))
@@ -191,19 +195,19 @@ class StoredArchive:
         return found
 
     def line(self) -> Line:
-        """Return this folder's record of the line of data that it holds."""
+        """Return the `Line` record that describes which history or fork this folder contains."""
         listed = self._store.listed(self._folder + LINES_FOLDER)
         names = (each.name.removeprefix(self._folder) for each in listed)
         return line_of(self.suffix, self.records.history(), names)
 
     def check_store(self) -> None:
-        """Verify that the object store is writable and keeps what it accepts; raises `OSError`."""
+        """Verify that the object store accepts writes and actually stores them. Raise `OSError` otherwise."""
         self._store.check(self._folder + _CHECK_NAME)
 
     # --- reading -----------------------------------------------------------------------------------
 
     def sizes(self) -> dict[str, int]:
-        """Return the size of each object, by its name within the cluster's folder."""
+        """Return the size of each object, keyed by its name relative to the cluster's folder."""
         listed = self._store.listed(self._folder)
         return {each.name.removeprefix(self._folder): each.size for each in listed}
 
@@ -219,7 +223,7 @@ class StoredArchive:
         """Return a segment's description without reading its entries.
 
         Raises:
-            CorruptArchive, ArchiveMismatch: it cannot be used.
+            CorruptArchive, ArchiveMismatch: the segment is unusable.
         """
         path = self._folder + str(name)
         beginning = self._store.read(path, DESCRIPTION_READ_BYTES)
@@ -229,10 +233,10 @@ class StoredArchive:
         return decode_description(beginning, name, self.cluster_id)
 
     def segment(self, name: SegmentName) -> ArchiveSegment:
-        """Return a segment, verified.
+        """Read and verify a segment.
 
         Raises:
-            CorruptArchive, ArchiveMismatch: it cannot be used.
+            CorruptArchive, ArchiveMismatch: the segment is unusable.
         """
         return decode_segment(self._content(name), name, self.cluster_id, self.keys.unseal)
 
@@ -243,21 +247,21 @@ class StoredArchive:
         """Verify a segment as far as possible without a key, and return its description.
 
         Raises:
-            CorruptArchive, ArchiveMismatch: it cannot be used.
+            CorruptArchive, ArchiveMismatch: the segment is unusable.
         """
         if name.is_sealed:
             return self.sealed_body(name)[0]
         return self.segment(name).description
 
     def sealed_body(self, name: SegmentName) -> tuple[Description, bytes]:
-        """Return a segment with its entries as they are stored; raises as `checked`."""
+        """Return a segment's description and its still-encrypted entries. Raises the same errors as `checked`."""
         return decode_body(self._content(name), name, self.cluster_id)
 
     def segments(self, route: Route) -> Iterator[ArchiveSegment]:
-        """Yield the segments of a route, verifying that each is intact and continues the previous one.
+        """Yield a route's segments, verifying that each one is intact and contiguous with the previous one.
 
         Raises:
-            CorruptArchive, ArchiveMismatch: one of them cannot be used.
+            CorruptArchive, ArchiveMismatch: one of the segments is unusable.
         """
         before: ArchiveSegment | None = None
         waiting = deque(route.segments)
@@ -266,7 +270,7 @@ class StoredArchive:
             try:
                 segment = self.segment(name)
             except FileNotFoundError:
-                # The segment has been joined with others in the meantime.
+                # The segment has been merged into a larger one since it was listed.
                 at = route.first if before is None else before.description.last
                 now = path_from(self.contents().segments, at)
                 if not now or name in now:
@@ -284,7 +288,7 @@ class StoredArchive:
         """Return a base backup's metadata without reading its tables.
 
         Raises:
-            CorruptArchive: it is damaged.
+            CorruptArchive: the base backup is damaged.
         """
         try:
             info = read_info(
@@ -293,7 +297,7 @@ class StoredArchive:
         except CorruptCheckpoint as error:
             raise CorruptArchive(f"{base}: {error.detail}") from None
         if short(info.digest) != base.digest:
-            raise CorruptArchive(f"{base} was renamed, its digest is {short(info.digest)}")
+            raise CorruptArchive(f"{base} was renamed: its actual digest is {short(info.digest)}")
         return info
 
     def _file(self, base: BaseName) -> StoredFile | SealedFile:
@@ -307,10 +311,10 @@ class StoredArchive:
             raise CorruptArchive(f"{base}: {error.detail}") from None
 
     def revision_of(self, base: BaseName) -> Revision:
-        """Return the revision of a base backup, which needs no key.
+        """Return a base backup's revision. No decryption key is required.
 
         Raises:
-            CorruptArchive, ArchiveMismatch: it cannot be used.
+            CorruptArchive, ArchiveMismatch: the base backup is unusable.
         """
         if base.is_sealed:
             file = StoredFile(self._store, self._folder + str(base))
@@ -318,10 +322,10 @@ class StoredArchive:
         return self.info(base).description.revision
 
     def base_slices(self, base: BaseName) -> Iterator[bytes]:
-        """Yield the tables of a base backup in slices. They are verified only once all have been read.
+        """Yield a base backup's table data in slices. The data is not verified until the last slice has been read.
 
         Raises:
-            CorruptArchive: it is damaged.
+            CorruptArchive: the base backup is damaged.
         """
         info = self.info(base)
         try:
@@ -330,12 +334,14 @@ class StoredArchive:
             raise CorruptArchive(f"{base}: {error.detail}") from None
 
     def check_base(self, base: BaseName, progress: Callable[[Index], None]) -> None:
-        """Read a base backup. An encrypted one is compared with its manifest, which needs no key.
+        """Verify a base backup by reading it.
 
-        If there is neither a manifest nor a key, only its index and length can be checked.
+        An encrypted backup is checked against the checksum in its manifest, so no key is required.
+
+        If an encrypted backup has no manifest and no key is available, only its index and length can be checked.
 
         Raises:
-            CorruptArchive: it is damaged.
+            CorruptArchive: the base backup is damaged.
         """
         manifest = self.records.manifest(base) if base.is_sealed else None
         if manifest is not None and manifest.sha256:
@@ -344,7 +350,7 @@ class StoredArchive:
                 digest.update(file.pread(_READ_BYTES, offset))
                 progress(0)
             if digest.hexdigest() != manifest.sha256:
-                raise CorruptArchive(f"{base} fails the checksum in its manifest")
+                raise CorruptArchive(f"{base} does not match the checksum in its manifest")
         elif base.is_sealed and self.keys.unseal is None:
             self.revision_of(base)
         else:
@@ -352,7 +358,7 @@ class StoredArchive:
                 progress(0)
 
     def time_of(self, index: Index, contents: Contents) -> int:
-        """Return a time by which an entry was committed, in milliseconds since 1970, or 0 if no segment records it."""
+        """Return an upper bound on an entry's commit time, in Unix milliseconds, or 0 if no segment records it."""
         for segment in contents.segments:
             if segment.first <= index <= segment.last:
                 with suppress(CorruptArchive, FileNotFoundError):
@@ -367,11 +373,11 @@ class StoredArchive:
         keys: EncryptionKeys | None,
         progress: Callable[[Index], None],
     ) -> None:
-        """Restore a base backup into an empty directory; ``keys`` are the disk keys.
+        """Restore a base backup into an empty directory, using the given disk keys.
 
         Raises:
-            CorruptArchive: it is damaged; what has been written is of no use.
-            MissingEncryptionKey: its disk key is not there.
+            CorruptArchive: the base backup is damaged, and any data already written is unusable.
+            MissingEncryptionKey: the required disk key is unavailable.
         """
 
         def tables() -> Iterator[bytes]:
@@ -386,31 +392,31 @@ class StoredArchive:
             raise CorruptArchive(f"{base}: {error.detail}") from None
 
     def following(self, index: Index, digest: bytes) -> SegmentName | None:
-        """Return the longest segment that another member has written after ``index``; None if there is none."""
+        """Return the longest segment that another member has written directly after ``index``, or None."""
         listed = self._store.listed(self._folder + names_from(index + 1))
         names = (parse_segment_name(each.name.removeprefix(self._folder)) for each in listed)
         fitting = (each for each in names if each is not None and each.before == short(digest))
         return max(fitting, default=None)
 
     def named_points(self) -> dict[str, NamedPoint]:
-        """Return the named points, sorted by name."""
+        """Return all named restore points, sorted by name."""
         listed = self._store.listed(self._folder + FOLDER)
         names = (name_of(each.name.removeprefix(self._folder)) for each in listed)
         return {each: self.named_point(each) for each in names if each is not None}
 
     def named_point(self, name: str) -> NamedPoint:
-        """Return the point called ``name``.
+        """Return the restore point with the given name.
 
         Raises:
             InvalidArgument, NotArchived: there is no such mark.
-            CorruptArchive: it is damaged.
+            CorruptArchive: the mark's file is damaged.
         """
         path = self._folder + object_of(name)
         try:
             return decode_point(self._store.read(path, DESCRIPTION_READ_BYTES), name)
         except FileNotFoundError:
             raise NotArchived(
-                f"the archive has no mark {name}: zetcd backup list shows the marks"
+                f"the archive has no mark named {name}: run zetcd backup list to see the available marks"
             ) from None
 
     # --- writing -----------------------------------------------------------------------------------
@@ -418,7 +424,7 @@ class StoredArchive:
     def put_segment(
         self, entries: Sequence[LogEntry], before: bytes, timestamps: tuple[Timestamp, ...]
     ) -> tuple[Description, int]:
-        """Write an archive segment, unless another member has written the same one.
+        """Write an archive segment, unless another member has already written it.
 
         Returns:
             The segment's description and size.
@@ -434,12 +440,12 @@ class StoredArchive:
         self._put_new(description.name, [content])
 
     def _put_new(self, name: SegmentName | BaseName, parts: Iterable[bytes]) -> bool:
-        """Write an object; return False if there is one already.
+        """Write a new object. Return False if it already exists.
 
         The stored size is verified, because the member deletes archived entries from its log.
 
         Raises:
-            OSError: the object store refuses, or has not kept what it took.
+            OSError: the object store rejected the write or did not store all of the data.
         """
         path, size = self._folder + str(name), 0
 
@@ -456,15 +462,15 @@ class StoredArchive:
         except FileNotFoundError:
             found = 0
         if found != size:
-            # Delete the incomplete object, or the next attempt would count it as written.
+            # Delete the incomplete object, or the next attempt would mistake it for a successful write.
             self._store.delete(path)
             raise OSError(
-                f"{path}: the object store accepted {size} bytes, but kept {found}: it may be full"
+                f"{path}: the object store accepted {size} bytes but stored {found}; the store may be full"
             )
         return True
 
     def put_named_point(self, name: str, point: NamedPoint) -> bool:
-        """Name a point. If another point already has that name, change nothing and return False.
+        """Save a named restore point. If the name is already used by a different point, do nothing and return False.
 
         Raises:
             InvalidArgument: the name is invalid.
@@ -473,7 +479,7 @@ class StoredArchive:
         with suppress(NotArchived):
             return self.named_point(name) == point
         is_new = self._store.put(self._folder + object_of(name), [encode_point(point)])
-        # A retried request may find the object that its first attempt wrote.
+        # If the request was retried, the object may already have been written by the first attempt.
         return is_new or self.named_point(name) == point
 
     def put_proof(self, wall_ms: int, revision: Revision) -> None:
@@ -481,7 +487,7 @@ class StoredArchive:
         self._store.put(self._folder + proof_name(wall_ms, revision), [b"\n"])
 
     def put_claim(self, name: str) -> None:
-        """Record that a line of data was chosen or is disputed (see `zetcd.core.archive.lines`)."""
+        """Record that this folder was chosen as current or is disputed (see `zetcd.core.archive.lines`)."""
         self._store.put(self._folder + name, [b"\n"])
 
     def remove(self, name: SegmentName | BaseName | str) -> None:
@@ -496,8 +502,8 @@ class StoredArchive:
         """Verify and upload a checkpoint, write its manifest, and return its size.
 
         Raises:
-            CorruptCheckpoint: it is damaged.
-            OSError: the store refuses, the member has removed the checkpoint, or ``stop`` was set.
+            CorruptCheckpoint: the checkpoint is damaged.
+            OSError: the object store rejected the upload, the member removed the checkpoint, or ``stop`` was set.
         """
         info, contents = files.info(name), self.contents()
         base, revision = self._name_for(info, contents), info.description.revision
@@ -535,9 +541,10 @@ def _hashed(parts: Iterable[bytes], update: Callable[[bytes], None]) -> Iterator
 
 
 def overlap_is_equal(before: ArchiveSegment, segment: ArchiveSegment) -> bool:
-    """Return whether two segments overlap and have the same entries there.
+    """Return whether two segments overlap and the overlapping entries are identical.
 
-    Their digests may still differ, because two members may have started archiving at different checkpoints.
+    Segments with identical entries can still have different digests, because two members may have started archiving
+    from different checkpoints.
     """
     one, other = before.description, segment.description
     low = max(one.first, other.first)
@@ -548,17 +555,17 @@ def overlap_is_equal(before: ArchiveSegment, segment: ArchiveSegment) -> bool:
 
 
 def check_continues(before: Description | None, segment: ArchiveSegment) -> None:
-    """Check that a segment continues or overlaps its predecessor, if it has one.
+    """Check that a segment directly follows or overlaps the previous segment, if any.
 
     Raises:
-        CorruptArchive: entries differ, or are missing.
+        CorruptArchive: entries are missing or do not match.
     """
     if before is not None:
         description = segment.description
         overlap = segment.entries[: before.last + 1 - description.first]
         if extended(description.before, overlap) != before.after:
             raise CorruptArchive(
-                f"{description.name} does not continue {before.name}: entries differ"
+                f"{description.name} is not a continuation of {before.name}: the entries differ"
             )
 
 
@@ -566,12 +573,14 @@ def _check_base(base: BaseName, segment: ArchiveSegment) -> None:
     """Check that the first segment's entries are consistent with the base backup.
 
     Raises:
-        CorruptArchive: they are of another history.
+        CorruptArchive: the entries belong to a different history.
     """
     at = base.index - segment.description.first
     term = segment.entries[at].term if at >= 0 else base.term
     if term != base.term or segment.entries[at + 1].term < base.term:
-        raise CorruptArchive(f"{segment.description.name} does not continue {base}: terms differ")
+        raise CorruptArchive(
+            f"{segment.description.name} is not a continuation of {base}: the Raft terms differ"
+        )
 
 
 def _checkpoint_bytes(
@@ -581,7 +590,7 @@ def _checkpoint_bytes(
     try:
         while chunk := verification.step():
             if stop is not None and stop.is_set():
-                raise InterruptedError("the upload was abandoned")
+                raise InterruptedError("the upload was canceled")
             yield chunk
     finally:
         verification.close()

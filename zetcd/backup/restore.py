@@ -22,7 +22,9 @@ from zetcd.runtime.lmdb.backend import LmdbBackend
 
 
 def repeated_bump(revision: Revision, bump: int, above: Revision) -> int:
-    """Return the smallest multiple of ``bump`` that passes ``above``, allowing half a bump for unarchived writes.
+    """Return the smallest multiple of ``bump`` that raises ``revision`` past ``above``.
+
+    The calculation adds a safety margin of half of ``bump`` to allow for writes that were never archived.
 
     >>> repeated_bump(40, 1000, 90), repeated_bump(40, 1000, 1030), repeated_bump(40, 0, 1030)
     (1000, 2000, 0)
@@ -39,15 +41,15 @@ def restore(
     *,
     above: Revision = 0,
 ) -> Revision:
-    """Create the data directory of a new cluster's member; return the restored revision before the bump.
+    """Create the data directory for a member of a new cluster, and return the restored revision before bumping.
 
-    The bump is repeated until it has passed the revision ``above``.
+    The revision bump is applied as many times as necessary for the new revision to exceed ``above``.
 
     Raises:
-        DataDirMismatch: the directory cannot be used, or is not empty.
-        NotArchived: the archive ends before the revision.
-        CorruptArchive, ArchiveMismatch: the archive cannot be used.
-        OSError: the disk failed or is full, or the archive cannot be reached.
+        DataDirMismatch: the directory is unusable or not empty.
+        NotArchived: the archive ends before the requested revision.
+        CorruptArchive, ArchiveMismatch: the archive is unusable.
+        OSError: the disk has failed or is full, or the archive is unreachable.
     """
     reached: Revision = 0
 
@@ -73,7 +75,7 @@ def restore(
 def replayed(
     archive: StoredArchive, point: RestorePoint, directory: Path, progress: Progress
 ) -> ArchiveReplay:
-    """Rebuild the store at a restore point in an empty directory. Errors are the same as for `restore`."""
+    """Rebuild the store as of a restore point, in an empty directory. Raises the same errors as `restore`."""
     route, replay = begun(archive, point, directory, progress)
     try:
         groups = (segment.entries for segment in archive.segments(route))
@@ -90,17 +92,18 @@ def replayed(
 def begun(
     archive: StoredArchive, point: RestorePoint, directory: Path, progress: Progress
 ) -> tuple[Route, ArchiveReplay]:
-    """Return the initial store for restoring a point, and the route from that store to the point.
+    """Create the store that a restore starts from, and return it with the route to the restore point.
 
-    If the nearest base backup is damaged, or needs a key that is missing, an earlier one is used. Raises as `restore`.
+    If the nearest base backup is damaged or its key is unavailable, an earlier one is used. Raises the same errors as
+    `restore`.
     """
     try:
         return point.route, opened_store(archive, point.route, directory, point.revision, progress)
     except (CorruptArchive, ArchiveMismatch, MissingEncryptionKey) as error:
         first = point.route.first
         needed = first if point.revision is not None else point.index
-        # Earlier segments need the same keys or older ones, so only another copy of this base backup can avoid a
-        # missing key.
+        # Earlier segments require the same or older keys, so if a key is missing, the only fallback is another copy of
+        # this base backup.
         lowest = 0 if isinstance(error, CorruptArchive) else first
         for route in routes(archive.contents()):
             if lowest <= route.first <= first and route.last >= needed and route != point.route:
@@ -109,7 +112,7 @@ def begun(
                 with suppress(CorruptArchive, ArchiveMismatch, MissingEncryptionKey):
                     replay = opened_store(archive, route, directory, point.revision, progress)
                     if isinstance(error, CorruptArchive):
-                        archive.note(f"a damaged base backup was skipped: {error.detail}")
+                        archive.note(f"skipped a damaged base backup: {error.detail}")
                     return route, replay
         raise
 
@@ -121,7 +124,7 @@ def opened_store(
     revision_max: Revision | None,
     progress: Progress,
 ) -> ArchiveReplay:
-    """Create a route's initial store in an empty directory. Errors are the same as for `restore`."""
+    """Create a route's initial store in an empty directory. Raises the same errors as `restore`."""
     key_file = archive.keys.disk_key_file
     if route.base is not None:
         _require_room(directory, archive.info(route.base).store_bytes)
@@ -133,10 +136,10 @@ def opened_store(
 
 @contextmanager
 def naming_the_last_good(replay: ArchiveReplay, wanted: Revision | None = None) -> Iterator[None]:
-    """Add the last good revision to errors about damage. Damage after the ``wanted`` revision is ignored.
+    """Add the last good revision to any `CorruptArchive` error. Damage after the ``wanted`` revision is ignored.
 
     Raises:
-        CorruptArchive: with that revision.
+        CorruptArchive: the archive is damaged. The message includes the last good revision.
     """
     try:
         yield
@@ -144,7 +147,7 @@ def naming_the_last_good(replay: ArchiveReplay, wanted: Revision | None = None) 
         reached = replay.stored_revision()
         if reached != wanted:
             raise CorruptArchive(
-                f"{error.detail}. The last good point before it is revision {reached}: --to-revision {reached}"
+                f"{error.detail}. The last good revision before the damage is {reached}: use --to-revision {reached}"
             ) from error
     except (ArchiveMismatch, MissingEncryptionKey):
         # Restoring the last revision before a key change must work without the new key.
@@ -157,17 +160,17 @@ def _check_end(replay: ArchiveReplay, point: RestorePoint, *, is_whole: bool) ->
     if point.revision is not None and reached < point.revision:
         if not is_whole:
             raise NotArchived(
-                f"force-new-cluster has skipped revision {point.revision}. "
-                f"The last one before that is {reached}: --to-revision {reached}"
+                f"revision {point.revision} was skipped by force-new-cluster. The closest earlier revision is "
+                f"{reached}: use --to-revision {reached}"
             )
         raise NotArchived(
-            f"the archive ends at revision {reached}, before revision {point.revision}, or has a gap there: "
-            "zetcd backup list shows what it has"
+            f"revision {point.revision} is not available, because the archive ends at revision {reached} or has "
+            "a gap there: run zetcd backup list to see what can be restored"
         )
 
 
 def _require_room(directory: Path, store_bytes: int) -> None:
-    """Refuse a disk that has no room for the store and its checkpoint."""
+    """Raise an error if there is not enough disk space for the store and its checkpoint."""
     room, needed = OSFileSystem().room(str(directory)), 2 * store_bytes
     if room < needed:
         raise no_room(str(directory), needed, room)

@@ -1,7 +1,7 @@
-"""``zetcd backup revert``: restores the earlier values of keys in the running cluster.
+"""``zetcd backup revert``: restores keys in a running cluster to their earlier values.
 
-A key is written only if no client changes it between the read and the write. Keys with a lease are skipped by default,
-because they are typically locks, elections and registrations, and would come back without an owner.
+A key is written only if no other client has modified it since it was read. Leased keys are skipped by default, because
+they typically represent locks, elections or registrations, and would be restored without an owner.
 """
 
 from __future__ import annotations
@@ -16,38 +16,39 @@ from zetcd.messages.kv import KeyValue, RangeResponse
 
 #: A member's default limit on the number of operations in one transaction.
 TXN_OPS: Final = 128
-#: Maximum size of the keys and values in one transaction. Members accept up to 1.5 MiB.
+#: The maximum total size of the keys and values in one transaction. Members accept up to 1.5 MiB.
 _TXN_BYTES: Final = 1024 * 1024
-#: Maximum number of attempts when other clients keep changing the keys.
+#: The maximum number of attempts if other clients keep modifying the keys.
 _TRIES: Final = 10
 
 
 class RevertOptions(NamedTuple):
     """Options that select which keys are reverted."""
 
-    #: Also revert keys that have a different value now.
+    #: Whether to also overwrite existing keys whose value has changed.
     overwrites: bool = False
-    #: Keys with a lease: ``skip`` them, ``reattach`` them if the lease still exists, or ``detach`` them from it.
+    #: How to handle leased keys: ``skip`` them, ``reattach`` them to the lease if it still exists, or ``detach`` them
+    #: from the lease.
     leased: str = "skip"
     #: Whether to write the keys. If False, they are only compared.
     writes: bool = False
 
 
 class Reverted(NamedTuple):
-    """The number of keys with each outcome of a revert."""
+    """The key counts for a revert, broken down by outcome."""
 
     written: int = 0
-    #: Keys that have a different value now, and are left alone.
+    #: The number of keys that were left untouched because their value has changed.
     changed: int = 0
     equal: int = 0
-    #: Keys that are skipped because they had or have a lease.
+    #: The number of keys that were skipped because they are or were attached to a lease.
     skipped: int = 0
 
     def plus(self, other: Reverted) -> Reverted:
         return Reverted(*(one + more for one, more in zip(self, other, strict=True)))
 
 
-#: A callback that receives each leased key, and a description of what is done with it.
+#: A callback that receives each leased key and a description of how it was handled.
 Report = Callable[[bytes, str], None]
 
 
@@ -57,7 +58,8 @@ def revert(
     """Compare the archived keys with the cluster's current keys, and restore the missing ones.
 
     Raises:
-        ZetcdError: the cluster refuses, does not answer, or the keys keep changing. Some may be restored.
+        ZetcdError: the cluster rejected a request or did not respond, or the keys kept changing. Some keys may already
+            have been restored.
     """
     total = Reverted()
     for batch in _batches(wanted):
@@ -104,23 +106,26 @@ def _alive(client: Client, keys: Iterable[KeyValue]) -> frozenset[LeaseID]:
 def _lease_for(
     old: KeyValue, now: KeyValue | None, options: RevertOptions, alive: frozenset[LeaseID]
 ) -> tuple[LeaseID | None, str]:
-    """Return the lease for a restored key, and a description. The lease is 0 for no lease, or None to skip the key."""
+    """Return the lease to attach a restored key to, and a description of the outcome.
+
+    A lease of 0 means no lease, and None means that the key is skipped.
+    """
     current = 0 if now is None else now.lease
     if not old.lease and not current:
         return 0, ""
     if options.leased == "detach":
         return 0, f"without its lease {old.lease or current:x}"
     if current and current != old.lease:
-        return None, f"skipped: it now belongs to lease {current:x}"
+        return None, f"skipped: it is now attached to lease {current:x}"
     if options.leased == "skip":
-        return None, f"skipped: it had lease {old.lease:x}"
+        return None, f"skipped: it was attached to lease {old.lease:x}"
     if old.lease not in alive:
         return None, f"skipped: its lease {old.lease:x} no longer exists"
     return old.lease, f"with its lease {old.lease:x}"
 
 
 def _batches(wanted: Iterable[KeyValue]) -> Iterator[list[KeyValue]]:
-    """Yield batches that each fit into one transaction."""
+    """Yield batches that are small enough to fit in a single transaction."""
     batch: list[KeyValue] = []
     size = 0
     for each in wanted:

@@ -1,4 +1,4 @@
-"""``zetcd backup run``: polls the log once a second, retries after failures, and stops when it is told to."""
+"""``zetcd backup run``: polls the log once a second and retries on failure, until it is stopped."""
 
 from __future__ import annotations
 
@@ -30,61 +30,66 @@ from zetcd.runtime.files.archive_hold import read_summary
 from zetcd.runtime.processes.stop_signals import stop_signals
 from zetcd.supervision.identity import log_identity
 
-#: The part of ``--every`` that is reserved for detecting and uploading a change.
+#: How much of the ``--every`` interval is reserved for detecting and uploading a change.
 _RESERVE_SECONDS: Final = 3.0
-#: Upper limit of the retry delay, which doubles after each failure.
+#: Maximum retry delay. The delay doubles after each failure.
 _PAUSE_SECONDS_MAX: Final = 60.0
 #: How long the archiver waits at shutdown for recently written entries to be committed.
 _LAST_SECONDS: Final = 5.0
 _LAST_PAUSE_SECONDS: Final = 0.1
-#: How long ``--once`` waits for the member to begin a checkpoint.
+#: How long ``--once`` waits for the member to start a checkpoint.
 _CHECKPOINT_SECONDS: Final = 20.0
-#: How long to wait before reporting a member that is still catching up, or entries that are not confirmed as committed.
+#: How long to wait before reporting that the member is still catching up, or that entries have not been confirmed as
+#: committed.
 _QUIET_SECONDS: Final = 10.0
-#: The archiver's nice value. Archiving a put costs 1% of executing it, so the archiver still makes progress.
+#: The archiver's nice value. Archiving a put costs only 1% as much as executing it, so the archiver still makes
+#: progress at this lower priority.
 _NICE: Final = 5
 
 
 class NoLogYet(DataDirMismatch):
-    """The member has never been started."""
+    """Raised when the member has no log because it has never been started."""
 
 
 class UnreadableLog(DataDirMismatch):
-    """The log belongs to another user."""
+    """Raised when the log cannot be read because it is owned by another user."""
 
 
 class RunOptions(NamedTuple):
-    """The options of ``zetcd backup run``. Durations are in seconds, and 0 means never."""
+    """Options for ``zetcd backup run``. Durations are in seconds, and 0 means never."""
 
     #: The maximum delay before a change is archived.
     every: float = 10.0
     base_every: float = 0.0
     prove_every: float = 0.0
     retention: Retention | None = None
-    #: Directory for a proof's temporary store, or None for the system's temporary directory.
+    #: Directory in which a trial restore creates its temporary store, or None to use the system's temporary directory.
     scratch: Path | None = None
     #: The archive's canonical URL, from `opening.destination_of`.
     destination: str = ""
 
     @property
     def base_seconds(self) -> float:
-        """The interval between base backups. Pruning needs them, so setting a retention implies daily ones."""
+        """The interval between base backups.
+
+        If a retention period is set, the default interval is at most one day, because pruning requires base backups.
+        """
         if self.base_every or self.retention is None:
             return self.base_every
         return max(1.0, min(86_400.0, self.retention.seconds))
 
     def maintenance(self, every_seconds: float | None) -> ArchiveMaintenance:
-        """Create the `ArchiveMaintenance`. It reports ``every_seconds`` to the member in the `Summary`."""
+        """Create an `ArchiveMaintenance` that reports ``every_seconds`` to the member in its `Summary`."""
         return ArchiveMaintenance(
             self.prove_every, self.retention, self.scratch, self.destination, every_seconds
         )
 
 
 class Archived(NamedTuple):
-    """The position that the archive has reached."""
+    """The last log entry and revision that have been archived."""
 
     entry: Index
-    #: The last archived revision; 0 if unknown.
+    #: The last archived revision, or 0 if unknown.
     revision: Revision
 
 
@@ -99,7 +104,7 @@ def opened_archiver(  # noqa: PLR0913 - as `Archiver`
     is_extra: bool = False,
     polls: Polls | None = None,
 ) -> Archiver:
-    """Begin to follow the log of a member.
+    """Create an archiver that follows the member's log.
 
     Raises:
         NoLogYet: the member has no log.
@@ -109,12 +114,12 @@ def opened_archiver(  # noqa: PLR0913 - as `Archiver`
         identity = log_identity(Path(config.wal_dir))
     except PermissionError as error:
         raise UnreadableLog(
-            f"cannot read the log ({error}): run this as the member's user or as root"
+            f"cannot read the log ({error}): run this command as the member's user or as root"
         ) from None
     if identity is None:
         raise NoLogYet(
-            f"there is no log of a member in {config.wal_dir}; the member creates its log at its first "
-            "start. If the member is running, check --data-dir and --wal-dir"
+            f"no member log found in {config.wal_dir}; the log is created when the member first starts. If the "
+            "member is already running, check --data-dir and --wal-dir"
         )
     return Archiver(
         MemberPaths.of_config(config),
@@ -130,10 +135,10 @@ def opened_archiver(  # noqa: PLR0913 - as `Archiver`
 def archive_once(
     config: Config, store: ObjectStore, keys: Keys | None, options: RunOptions
 ) -> Archived:
-    """Archive all committed entries, and then run any base backup, proof or pruning that is due.
+    """Archive all committed entries, and then run any base backup, trial restore or pruning that is due.
 
     Raises:
-        ZetcdError, OSError: see `opened_archiver`; or one of those tasks failed.
+        ZetcdError, OSError: the archiver could not be opened (see `opened_archiver`), or one of the tasks failed.
     """
     if other := _other_destination(config, options):
         structlog.get_logger().warning(
@@ -159,7 +164,7 @@ def _archive_once(
             raise
         structlog.get_logger().warning("nothing to archive", reason=str(ahead))
         return Archived(ahead.committed, 0)
-    # An extra copy must not change the reported state of the member's main archive.
+    # Writing to a secondary archive must not affect the status reported for the member's main archive.
     summary = read_summary(Path(config.wal_dir))
     every = summary.every_seconds if is_extra and summary else 0.0
     with closing(archiver), closing(options.maintenance(every)) as maintenance:
@@ -170,14 +175,19 @@ def _archive_once(
         if archiver.bases.wanted:
             reason = archiver.bases.failure or NO_CHECKPOINT
             if options.base_seconds:
-                raise OSError(f"the changes are archived, but not the base backup: {reason}")
+                raise OSError(
+                    f"the changes were archived, but the base backup was not written: {reason}"
+                )
             structlog.get_logger().warning("a base backup is due and not written", error=reason)
         maintenance.raise_failure()
         return Archived(archiver.index, archiver.revision)
 
 
 def _other_destination(config: Config, options: RunOptions) -> str:
-    """Return the archive for which the member retains its log, if it differs from this destination."""
+    """Return the URL of the member's main archive if this run writes to a different one, or "" otherwise.
+
+    The main archive is the one for which the member retains its log.
+    """
     summary = read_summary(Path(config.wal_dir))
     return summary.destination if summary and summary.destination != options.destination else ""
 
@@ -185,7 +195,10 @@ def _other_destination(config: Config, options: RunOptions) -> str:
 def _opened_once(
     config: Config, store: ObjectStore, keys: Keys | None, options: RunOptions, *, is_extra: bool
 ) -> Archiver:
-    """Open an archiver, waiting briefly for the member to reach the archive's end so that both can be compared."""
+    """Open an archiver for a single run.
+
+    If the archive is ahead of the member, wait briefly for the member to catch up so that the two can be compared.
+    """
     until = time.monotonic() + _LAST_SECONDS
     while True:
         try:
@@ -200,10 +213,13 @@ def _opened_once(
 
 
 def _maintain_once(archiver: Archiver, maintenance: ArchiveMaintenance) -> None:
-    """Run the tasks that are due, waiting for any checkpoint they need while the member is making one."""
+    """Run the maintenance tasks that are due.
+
+    If a task requires a checkpoint, keep waiting as long as the member is writing one.
+    """
     until = 0.0
     while maintenance.step(archiver, time.monotonic(), waits=True):
-        # A busy member can miss a poll, so its silence only stops the deadline from moving.
+        # A busy member can miss a poll, so keep waiting if it does not respond, but do not extend the deadline.
         if archiver.seen.is_running and (not until or is_checkpointing(archiver.checkpoints)):
             until = time.monotonic() + _CHECKPOINT_SECONDS
         if time.monotonic() > until or archiver.bases.failure:
@@ -213,7 +229,10 @@ def _maintain_once(archiver: Archiver, maintenance: ArchiveMaintenance) -> None:
 
 
 def _finish(archiver: Archiver) -> None:
-    """Archive all committed entries, and warn about the rest. The member's report may be a second old."""
+    """Archive all committed entries, and warn about any that are not confirmed as committed.
+
+    The status reported by the member may be up to a second old.
+    """
     until = time.monotonic() + _LAST_SECONDS
     archiver.step(time.monotonic())
     end = archiver.log_end
@@ -245,16 +264,19 @@ def _warn_of_unconfirmed(archiver: Archiver, end: Index) -> None:
 
 
 def waiting_seconds(seconds_max: float) -> float:
-    """Return how long an observed change may wait and still be archived within ``seconds_max`` of its commit."""
+    """Return how long the upload of a detected change can be delayed.
+
+    Each change must be archived within ``seconds_max`` of being committed.
+    """
     return max(POLL_SECONDS, seconds_max - _RESERVE_SECONDS)
 
 
 def follow(config: Config, store: ObjectStore, keys: Keys | None, options: RunOptions) -> None:
-    """Archive until SIGTERM or SIGINT arrives, then write what is committed and return.
+    """Archive continuously until SIGTERM or SIGINT, then flush the remaining committed entries and return.
 
     Raises:
-        DataDirMismatch, ArchiveMismatch, WalCorruption: a person must decide.
-        OSError: the last changes could not be written.
+        DataDirMismatch, ArchiveMismatch, WalCorruption: manual intervention is required.
+        OSError: the most recent changes could not be archived.
     """
     polls = Polls(lambda: poll(config, options.every))
 
@@ -285,7 +307,7 @@ def follow(config: Config, store: ObjectStore, keys: Keys | None, options: RunOp
 
 
 class Following:
-    """Creates an archiver as soon as possible, and a new one whenever the member's log is replaced."""
+    """Starts an archiver as soon as possible, and recreates it whenever the member's log is replaced."""
 
     def __init__(
         self,
@@ -293,7 +315,7 @@ class Following:
         options: RunOptions | None = None,
         wal_dir: Path | None = None,
     ) -> None:
-        """Make archivers with ``begin``, and report their errors to the member whose log is in ``wal_dir``."""
+        """Use ``begin`` to create archivers, and report their errors to the member that owns ``wal_dir``."""
         self._wal_dir = wal_dir
         self._begin = begin
         self._options = options or RunOptions()
@@ -302,7 +324,7 @@ class Following:
         self._maintenance = self._new_maintenance()
         self._pause = POLL_SECONDS
         self._reported = ""
-        #: When the member last answered, or all of its log was known to be committed.
+        #: The last time the member responded or its entire log was known to be committed.
         self._confirmed_at = time.monotonic()
         self._log: structlog.stdlib.BoundLogger = structlog.get_logger()
 
@@ -323,8 +345,8 @@ class Following:
                 self._discard_archiver()
                 self._step(is_last=is_last)
         except (NoLogYet, NothingToRestore, OSError, UnreadableLog, WalCorruption) as error:
-            # After startup, these errors are temporary: root has restored the directory and is about to return it
-            # to the member's user, or the running member is repairing its log.
+            # After startup, these errors are transient. Either the directory was just restored as root and its
+            # ownership has not been changed back yet, or the running member is repairing its log.
             if isinstance(error, UnreadableLog | WalCorruption) and not self._has_followed:
                 raise
             if isinstance(error, LogReplaced):
@@ -353,11 +375,11 @@ class Following:
             self._confirmed_at = float("inf")
 
     def _failed(self, error: Exception, *, is_last: bool) -> float:
-        """Report a failure once; return the pause before the next attempt."""
+        """Report a failure unless it was already reported, and return the delay before the next attempt."""
         is_covered = isinstance(error, ArchiveAhead) and error.agrees
         if is_last and not is_covered and not isinstance(error, NoLogYet):
-            raise OSError(f"the last changes are not archived: {error}") from error
-        # Numbers in the text, such as durations, differ from one attempt to the next.
+            raise OSError(f"the most recent changes were not archived: {error}") from error
+        # Ignore digits when comparing error messages, because numbers such as durations vary between attempts.
         text = "".join(each for each in str(error) if not each.isdigit())
         if text != self._reported:
             report = self._log.info if is_covered else self._log.warning
@@ -371,7 +393,7 @@ class Following:
         return self._pause
 
     def close(self) -> None:
-        """Abandon background work, and close the archiver."""
+        """Abandon any background work and close the archiver."""
         self._maintenance.close()
         if self._archiver is not None:
             self._archiver.close()

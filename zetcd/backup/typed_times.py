@@ -1,4 +1,4 @@
-"""Parses times and durations as people type them. A time without a zone is refused, never guessed."""
+"""Parses human-readable times and durations. Times without a time zone are rejected as ambiguous."""
 
 from __future__ import annotations
 
@@ -28,7 +28,7 @@ _NAMED_ZONE: Final = re.compile(
     r"(.+?) *(UTC|GMT)|(.+) +([A-Za-z_]+/[\w/+-]+)", re.ASCII | re.IGNORECASE
 )
 _SPACED_OFFSET: Final = re.compile(r" +(?=[+-]\d\d(:?\d\d)?$|Z$)")
-#: The start of the year 10000, which cannot be formatted.
+#: The start of the year 10000. Times from this point on cannot be formatted.
 _SECONDS_MAX: Final = 253_402_300_800
 _TIMES: Final = (
     'a time such as 2026-12-22T10:00:00Z, "2026-12-22 11:00 +01:00", "2026-12-22 10:00 UTC", '
@@ -40,7 +40,7 @@ def typed_duration(text: str, field: str) -> float:
     """Parse a duration such as ``90m``, ``7d``, ``1d12h`` or ``2 weeks`` into seconds.
 
     Raises:
-        InvalidArgument: the text is not a duration.
+        InvalidArgument: the text is not a valid duration.
     """
     seconds = 0.0 if text == "0" else _seconds(text)
     if seconds is None:
@@ -50,10 +50,12 @@ def typed_duration(text: str, field: str) -> float:
 
 
 def typed_time(text: str, field: str, now: float) -> int:
-    """Return milliseconds since 1970; ``now`` is in seconds. Relative times are whole seconds.
+    """Parse a time into milliseconds since the Unix epoch.
+
+    ``now`` is given in seconds. Relative times are truncated to whole seconds.
 
     Raises:
-        InvalidArgument: the text is not a time, or is ambiguous.
+        InvalidArgument: the time is invalid or ambiguous.
     """
     seconds = _relative(text.strip().lower(), now)
     if seconds is None:
@@ -92,7 +94,8 @@ def _absolute(text: str, field: str) -> datetime:
     first, second = (parsed.replace(tzinfo=zone, fold=fold) for fold in (0, 1))
     if first.utcoffset() != second.utcoffset():
         raise InvalidArgument(
-            f"{field} is {text!r}, when the clocks were changed: write {first.isoformat()} or {second.isoformat()}"
+            f"{field} is {text!r}, which is ambiguous because of a clock change: use {first.isoformat()} or "
+            f"{second.isoformat()}"
         )
     return first
 
@@ -101,7 +104,7 @@ def _without_zone(parsed: datetime, text: str, field: str) -> InvalidArgument:
     plain, local = parsed.isoformat(), parsed.astimezone()
     other = f"{local.isoformat()} for this machine's time zone"
     if not local.utcoffset():
-        other = f"your own offset, as in {plain}+01:00"
+        other = f"an explicit offset such as {plain}+01:00"
     return InvalidArgument(
-        f"{field} is {text!r}, which has no time zone: write {plain}Z for UTC, or {other}"
+        f"{field} is {text!r}, which has no time zone: use {plain}Z for UTC, or {other}"
     )

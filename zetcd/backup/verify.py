@@ -1,4 +1,4 @@
-"""``zetcd backup verify``: reads a whole archive, and replays it in a temporary directory."""
+"""``zetcd backup verify``: reads an entire archive and replays it in a temporary directory."""
 
 from __future__ import annotations
 
@@ -20,27 +20,27 @@ from zetcd.messages.raft import LogEntry
 
 
 class Proved(NamedTuple):
-    """The part of an archive that was verified to be restorable."""
+    """A range of archived entries that has been verified as restorable."""
 
     first: Index
     last: Index
     revision: Revision
-    #: The number of points at which the replayed revision matched the member's.
+    #: The number of points at which the replayed revision matched the revision recorded by the member.
     compared: int
 
 
 def verify(archive: StoredArchive, scratch: Path | None, progress: Progress) -> tuple[Proved, ...]:
-    """Read every base and segment, and restore everything once.
+    """Read every base backup and segment, and run a trial restore of the entire archive.
 
     Raises:
-        CorruptArchive, ArchiveMismatch: something is damaged; the text names it.
+        CorruptArchive, ArchiveMismatch: the archive is damaged. The message identifies the damaged part.
         NotArchived: there is nothing to restore.
-        OSError: the archive cannot be reached, or there is no room.
+        OSError: the archive is unreachable, or there is not enough disk space.
     """
     contents = archive.contents()
     wanted = _longest(contents)
     if not wanted:
-        raise NotArchived("the archive has nothing that could be restored yet")
+        raise NotArchived("the archive does not contain any restorable data yet")
     started = [route.base for route in wanted]
     for base in contents.bases:
         if base not in started:
@@ -56,24 +56,30 @@ def verify(archive: StoredArchive, scratch: Path | None, progress: Progress) -> 
     archive.records.periods(archive.sizes())
     archive.named_points()
     for damage in archive.records.damage.values():
-        raise CorruptArchive(f"{damage}. Restores do not need this file: remove it")
+        raise CorruptArchive(f"{damage}. Remove this file; it is not required for restores")
     if is_broken(contents):
         last = proved[-1]
         raise CorruptArchive(
-            f"the segment after entry {last.last} is missing, so later entries cannot be restored. The "
-            f"last good point before it is revision {last.revision}: --to-revision {last.revision}"
+            f"the segment after entry {last.last} is missing, so later entries cannot be restored. The last "
+            f"restorable point before the gap is revision {last.revision}: use --to-revision {last.revision}"
         )
     return proved
 
 
 def gaps_between(proved: Sequence[Proved]) -> list[tuple[Index, Index]]:
-    """Return the first and last entry of each gap. Pruned data after a daily or weekly base backup is not a gap."""
+    """Return the first and last entry of each gap in the archive.
+
+    Pruned entries that follow a daily or weekly base backup do not count as a gap.
+    """
     ranges = dropwhile(lambda each: each.first == each.last, proved)
     return [(a.last + 1, b.first) for a, b in pairwise(ranges) if a.last + 1 < b.first]
 
 
 def _longest(contents: Contents) -> list[Route]:
-    """Return ascending routes that cover the whole archive, each starting from the oldest possible base backup."""
+    """Return restore routes that together cover the entire archive, in ascending order.
+
+    Each route starts from the oldest possible base backup.
+    """
     found: list[Route] = []
     for route in sorted(routes(contents), key=lambda each: each.first):
         if not found or route.last > found[-1].last:
@@ -96,10 +102,12 @@ def _proved(
 def _execute(
     replay: ArchiveReplay, description: Description, entries: Sequence[LogEntry], progress: Progress
 ) -> int:
-    """Execute a segment, check the revisions in its timestamps, and return how many were checked.
+    """Replay a segment and verify the revision recorded at each timestamp.
+
+    Return the number of revisions that were checked.
 
     Raises:
-        CorruptArchive: the entries produce a different revision.
+        CorruptArchive: a replayed revision does not match the recorded one.
     """
     compared = 0
     for timestamp in description.marks:
@@ -109,11 +117,12 @@ def _execute(
         try:
             replay.advance([entries], last, progress)
         except InvariantViolation as error:
-            raise CorruptArchive(f"{description.name} cannot be executed: {error}") from error
+            raise CorruptArchive(f"{description.name} cannot be replayed: {error}") from error
         reached = replay.state.current_revision
         if revision and reached != revision:
             raise CorruptArchive(
-                f"{description.name}: entry {last} leads to revision {reached}, and the member was at {revision}"
+                f"{description.name}: replaying entry {last} results in revision {reached}, but the member was "
+                f"at revision {revision}"
             )
         compared += bool(revision)
     return compared

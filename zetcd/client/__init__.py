@@ -1,8 +1,9 @@
-r"""The Python client: synchronous and asyncio, over one session core.
+r"""The Python client, with synchronous and asyncio APIs built on a shared session core.
 
 How it works
-    `session.ClientSession` implements the protocol without sockets or a clock. It takes bytes and the current time, and
-    returns frames and finished calls. `Client` and `AsyncClient` are thin wrappers that do its I/O.
+    `session.ClientSession` implements the protocol without using sockets or a clock. It takes bytes and the current
+    time as input, and returns frames and completed calls. `Client` and `AsyncClient` are thin wrappers that perform the
+    I/O.
 
         Client / AsyncClient      API, waiting
             │         ▲
@@ -14,22 +15,22 @@ How it works
             ▼         │
         Transport                 one DEALER socket to one endpoint
 
-    For ``http://`` and ``https://`` endpoints `zetcd.client.grpc` takes the place of the transport: it
-    speaks the etcd API, and looks to the session like a native endpoint.
+    For ``http://`` and ``https://`` endpoints, `zetcd.client.grpc` is used as the transport. It talks to the server
+    over the etcd API, but appears to the session as a native endpoint.
 
-    Endpoints are tried in rotation, immediately after the first failure and then with exponential backoff and jitter. A
-    connection is lost when the socket reports a disconnect, or when pings go unanswered. Watches then resume on a new
-    stream, at the first revision that they have not received.
+    Endpoints are tried in round-robin order. The first retry is immediate, and later ones use exponential backoff with
+    jitter. A connection is considered lost when the socket reports a disconnect or pings go unanswered. Each watch then
+    resumes on a new stream, starting from the first revision that it has not received.
 
 Retries
-    Reads are retried until their deadline. A mutation is retried only if it is known to have had no effect (retry class
-    SAFE). If the response is lost, or the server does not know the outcome, the client fences the mutation so that it
-    cannot take effect later. If the cluster then confirms in time that the mutation was not applied, the client retries
-    it. Otherwise the call raises `UnknownOutcome`, and the caller can read the key to learn the outcome.
+    Reads are retried until their deadline. A write is retried only if it is known to have had no effect (retry class
+    SAFE). If the response is lost or the server does not know the outcome, the client fences the write to prevent it
+    from taking effect later. If the cluster confirms before the deadline that the write was not applied, the client
+    retries it. Otherwise, the call raises `UnknownOutcome`, and the caller can read the key to determine what happened.
 
 Generated modules
     `base`, `calls`, `users`, `watch`, `cache`, `registration` and `update` are generated from their ``async_``
-    counterparts. Edit those, and run ``python -m tools``.
+    counterparts. To change one, edit the async module and run ``python -m tools``.
 
 Worked example
     >>> from zetcd.client import Client, get, put, value
@@ -37,7 +38,7 @@ Worked example
     ...     txn = client.txn().when(value(b"name") == b"old").then(put(b"name", b"new"))
     ...     return txn.otherwise(get(b"name")).commit().succeeded
 
-    With asyncio the same calls are awaited, a thousand at a time if need be:
+    The asyncio client provides the same methods as coroutines, so you can run a thousand calls concurrently if needed:
 
         async with AsyncClient("tcp://db1:2382,tcp://db2:2382") as client:
             await asyncio.gather(*(client.put(b"%d" % each, b"") for each in range(1000)))
@@ -45,9 +46,10 @@ Worked example
                 ...
 
 Recipes
-    `Lock` and `Election` follow etcd's recipes. Each contender creates the key ``name/<lease id in hex>`` unless it
-    exists, and attaches it to the lease of a `LeaseSession`. The contender with the oldest key owns the name. The
-    create revision is the fencing token: pass it to whatever the lock protects.
+    `Lock` and `Election` follow etcd's recipes. Each contender creates the key ``name/<lease id in hex>`` if it does
+    not already exist, and attaches it to the lease of a `LeaseSession`. The contender with the oldest key holds the
+    lock or wins the election. The key's create revision serves as the fencing token, and should be passed to the
+    resource that the lock protects.
 
 Limits
     REDIRECT frames are ignored.
@@ -92,7 +94,7 @@ _LAZY = {
 
 
 def __getattr__(name: str) -> object:
-    """Import rarely needed names on first use."""
+    """Import rarely used attributes lazily, on first access."""
     module = _LAZY.get(name)
     if module is None:
         raise AttributeError(f"module {__name__!r} has no attribute {name!r}")

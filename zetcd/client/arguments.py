@@ -1,7 +1,7 @@
-"""Checks a caller's arguments before anything is sent, so that both transports refuse the same mistakes.
+"""Validates arguments before a request is sent, so that both transports reject the same invalid input.
 
-If a request's encoding can be decoded again, its fields have the right types. Otherwise it is examined field by
-field, to convert text to UTF-8 or to name the wrong argument.
+A request that survives an encode/decode round trip has the correct field types. Any other request is checked field by
+field, either to encode strings as UTF-8 or to identify the invalid argument.
 """
 
 from __future__ import annotations
@@ -24,13 +24,13 @@ M = TypeVar("M", bound=Message)
 _DESCRIPTIONS: Final[dict[object, str]] = {
     bytes: "bytes or str",
     int | bytes: "int, bytes or str",
-    Compare: "a condition, as in when(version(key) > 0, value(key) == b'x')",
-    RequestOp: "an operation made by the functions put, get or delete of zetcd.client",
+    Compare: "a condition, such as those in when(version(key) > 0, value(key) == b'x')",
+    RequestOp: "an operation created with put, get or delete from zetcd.client",
 }
 
 
 class WrongType(InvalidArgument, TypeError):
-    """An argument has the wrong type, and nothing was sent."""
+    """Raised when an argument has the wrong type. The request is not sent."""
 
     def __init__(self, detail: str = "", *, field: str = "", limit: str = "") -> None:
         super().__init__(detail, field=field, limit=limit)
@@ -38,13 +38,13 @@ class WrongType(InvalidArgument, TypeError):
 
 
 def wrong_type(field: str, value: object, limit: str) -> WrongType:
-    """Return the error for an argument. It shows only the type, because the value may be a secret."""
+    """Build a `WrongType` error. The message includes only the type, because the value may be a secret."""
     detail = f"{field} must be {limit}, not {type(value).__name__}"
     return WrongType(detail, field=field, limit=limit)
 
 
 def as_bytes(field: str, value: object) -> bytes:
-    """Return the argument ``field`` as bytes; text is encoded as UTF-8."""
+    """Convert the argument named ``field`` to bytes. Strings are encoded as UTF-8."""
     if type(value) is bytes:
         return value
     value = _plain(value)
@@ -55,13 +55,16 @@ def as_bytes(field: str, value: object) -> bytes:
     try:
         return value.encode()
     except UnicodeEncodeError:
-        raise InvalidArgument(field=field, value=value, limit="Unicode text") from None
+        raise InvalidArgument(field=field, value=value, limit="valid Unicode text") from None
 
 
 def _plain(value: object) -> object:
-    """Convert an enum member to its value, and a UUID, decimal or date to text. Other values are unchanged.
+    """Convert an enum member to its value, or a UUID, decimal or date to a string.
 
-    The text comes from the encoder, so that programs still find the keys that they wrote with earlier releases.
+    Any other value is returned unchanged.
+
+    The message encoder performs the conversion to text, so that programs can still find keys that they wrote with
+    earlier releases.
     """
     if isinstance(value, Enum):
         value = value.value
@@ -74,7 +77,7 @@ def _plain(value: object) -> object:
 
 
 def as_seconds(timeout: object, default: float = math.inf, field: str = "timeout") -> float:
-    """Return a timeout in seconds, or ``default`` if it is None."""
+    """Return the given timeout in seconds, falling back to ``default`` if the timeout is None."""
     if timeout is None:
         return default
     try:
@@ -87,21 +90,23 @@ def as_seconds(timeout: object, default: float = math.inf, field: str = "timeout
 
 
 def check_function(field: str, function: object) -> None:
-    """Refuse a callback that cannot be called, or whose result would have to be awaited."""
+    """Reject a callback that is not callable or is a coroutine function."""
     if not callable(function):
         raise wrong_type(field, function, "a function")
     if inspect.iscoroutinefunction(function):
-        raise WrongType(f"{field} must be a plain function, not a coroutine function", field=field)
+        raise WrongType(
+            f"{field} must be a regular function, not a coroutine function", field=field
+        )
 
 
 def checked(request: M) -> tuple[M, bytes]:
-    """Convert a request's text fields to bytes, and return the request with its encoding.
+    """Convert a request's text fields to bytes, and return both the request and its encoded form.
 
     Raises:
-        InvalidArgument: a field has a type or a value that no message can carry.
+        InvalidArgument: a field's type or value cannot be encoded in a message.
     """
     if not isinstance(cast(object, request), Message):
-        raise wrong_type("request", request, "a request of zetcd.messages")
+        raise wrong_type("request", request, "a request object from zetcd.messages")
     kind: type = type(request)
     try:
         try:
@@ -131,7 +136,7 @@ def _fields(kind: type) -> tuple[tuple[str, object], ...]:
 
 
 def _converted(field: str, value: object, hint: object) -> object:
-    """Return ``value`` as the type ``hint``, or raise the error that names ``field``."""
+    """Convert ``value`` to the type ``hint``, or raise an error that identifies ``field``."""
     if type(value) is hint and not isinstance(value, Message):
         return _encodable(field, value)
     value = _plain(value)
@@ -165,14 +170,17 @@ def _encodable(field: str, value: object) -> object:
     except OverflowError:
         raise InvalidArgument(field=field, value=value, limit="a 64-bit integer") from None
     except UnicodeEncodeError:
-        raise InvalidArgument(field="text", value=value, limit="Unicode text") from None
+        raise InvalidArgument(field="text", value=value, limit="valid Unicode text") from None
     except TypeError:
-        raise wrong_type(field, value, "of a built-in type") from None
+        raise wrong_type(field, value, "an instance of a built-in type") from None
     return value
 
 
 def _check_operands(request: TxnRequest) -> None:
-    """Refuse conditions such as ``version(key) == b"1"``, which the etcd API would compare with zero."""
+    """Reject operands of the wrong type, as in ``version(key) == b"1"``.
+
+    The etcd API would treat such an operand as zero.
+    """
     for each in request.compare:
         is_value = each.target is CompareTarget.VALUE
         if is_value != isinstance(each.operand, bytes):

@@ -1,4 +1,4 @@
-"""Runs the loop of a recipe in a task; `zetcd.client.background` does the same in a thread."""
+"""Runs a recipe's background loop in a task. `zetcd.client.background` is the threaded equivalent."""
 
 from __future__ import annotations
 
@@ -22,15 +22,15 @@ class AsyncBackground:
         self._task = asyncio.create_task(self._loop(), name=self._name)
 
     def restart_in_child(self, prepare: Callable[[], Awaitable[None]]) -> None:
-        """Refuse to continue after a fork, because the task belongs to the parent's event loop."""
-        raise Canceled(f"{self._name} was opened before a fork; open it again in this process")
+        """Raise `Canceled` after a fork, because the task belongs to the parent's event loop."""
+        raise Canceled(f"{self._name} was opened before a fork; reopen it in this process")
 
     async def pause(self, seconds: float) -> None:
-        """Let the loop sleep for ``seconds``."""
+        """Pause the background loop for ``seconds``."""
         await asyncio.sleep(seconds)
 
     async def stop(self) -> None:
-        """Cancel the loop, and wait until it has ended."""
+        """Cancel the background loop and wait for it to exit."""
         self.is_stopped = True
         if not self.owner.is_parent:
             self._task.cancel()

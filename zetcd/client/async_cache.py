@@ -1,10 +1,10 @@
-"""A local copy of a prefix that keeps itself current.
+"""A local cache of all keys under a prefix, kept up to date automatically.
 
-The copy lists the prefix, and then watches it for as long as that connection lasts. On a new connection it lists the
-prefix again, because a restored cluster can reuse both its id and its revisions. A resumed watch could not notice the
-restore.
+The cache lists the prefix and then watches it for as long as the connection stays open. After reconnecting, it lists
+the prefix again instead of resuming the watch. A cluster restored from a backup can reuse both its id and its revision
+numbers, so a resumed watch would not detect the restore.
 
-Invariant: readers see the prefix as it was at one revision, never a part of a transaction.
+Invariant: readers always see the keys as of a single revision, and never see a partially applied transaction.
 """
 
 from __future__ import annotations
@@ -32,14 +32,15 @@ if TYPE_CHECKING:
 
 T = TypeVar("T")
 
-#: The number of keys per request. Paging lets a large prefix be listed with the same timeout as a small one.
+#: The number of keys to fetch per request. With pagination, the same timeout works regardless of how many keys are
+#: under the prefix.
 PAGE_KEYS: Final = 2_000
-#: How often an idle copy checks whether it was closed or its connection has changed.
+#: How often an idle cache checks whether it has been closed or the client's connection has changed.
 _CHECK_SECONDS: Final = 0.25
 
 
 class AsyncPrefixCache(Mapping[bytes, bytes]):
-    """A read-only mapping of full keys to their values, returned by `AsyncClient.cache_prefix`."""
+    """A read-only mapping returned by `AsyncClient.cache_prefix`. Its keys include the prefix."""
 
     def __init__(self, client: AsyncCalls, prefix: bytes | str, timeout: float | None) -> None:
         self._client = client
@@ -48,13 +49,13 @@ class AsyncPrefixCache(Mapping[bytes, bytes]):
         self._mutex = threading.RLock()
         self._values: dict[bytes, bytes] = {}
         self._revision: Revision = 0
-        #: The watch response that is being applied. If the process forks meanwhile, the child applies it again.
+        #: The watch response currently being applied. If the process forks partway through, the child reapplies it.
         self._applying: WatchResponse | None = None
-        #: The watch for the changes since the prefix was last listed.
+        #: The watch that delivers changes made since the prefix was last listed.
         self._watch: AsyncWatch | None = None
-        #: The connection over which the prefix was listed and the watch was opened.
+        #: The connection that was used to list the prefix and open the watch.
         self._connection: Connection | None = None
-        self._background = AsyncBackground(f"the cache of {self._prefix!r}", self._keep_current)
+        self._background = AsyncBackground(f"the cache for {self._prefix!r}", self._keep_current)
 
     async def __aenter__(self) -> Self:
         return self
@@ -85,32 +86,32 @@ class AsyncPrefixCache(Mapping[bytes, bytes]):
             return self._values.get(as_bytes("key", key), default)
 
     def copy(self) -> dict[bytes, bytes]:
-        """Return a snapshot of all keys and values at one revision, as a dictionary."""
+        """Return a dictionary containing all keys and values as of a single revision."""
         with self._locked():
             return self._values.copy()
 
     def items(self) -> ItemsView[bytes, bytes]:
-        """Return the items of `copy`."""
+        """Return a snapshot of the cached key-value pairs. See `copy`."""
         return self.copy().items()
 
     def values(self) -> ValuesView[bytes]:
-        """Return the values of `copy`."""
+        """Return a snapshot of the cached values. See `copy`."""
         return self.copy().values()
 
     @property
     def revision(self) -> Revision:
-        """The revision of the cached content. It decreases only if the cluster is restored from a backup."""
+        """The revision of the cached data. It only decreases if the cluster is restored from a backup."""
         with self._locked():
             return self._revision
 
     @property
     def is_connected(self) -> bool:
-        """Whether the cache is receiving changes. While disconnected, it keeps its last content."""
+        """Whether the cache is receiving updates. While disconnected, it serves the last known values."""
         with self._locked():
             return self._watch is not None and self._is_on_connection()
 
     async def close(self) -> None:
-        """Stop following the prefix; the last content stays readable."""
+        """Stop updating the cache. The cached values remain readable."""
         await self._background.stop()
         self._end_watch()
 
@@ -120,7 +121,7 @@ class AsyncPrefixCache(Mapping[bytes, bytes]):
         return self._mutex
 
     async def _leave_parent(self) -> None:
-        """Bring the cache up to date before a forked child's first read, which may come long after the fork."""
+        """Refresh the cache before the first read in a forked child, since it may be long out of date."""
         self._mutex, self._watch = threading.RLock(), None
         if self._applying is not None:
             self._apply(self._applying)
@@ -158,7 +159,7 @@ class AsyncPrefixCache(Mapping[bytes, bytes]):
             )
 
     async def _connect(self) -> AsyncWatch:
-        """List the prefix, and return a watch of all later changes."""
+        """List the keys under the prefix, and return a watch for all subsequent changes."""
         values, revision = await self._list()
         with self._mutex:
             self._values, self._revision = values, revision
@@ -183,7 +184,7 @@ class AsyncPrefixCache(Mapping[bytes, bytes]):
                 start, end, limit=PAGE_KEYS, revision=revision, timeout=timeout
             )
             if not self._is_on_connection():
-                raise NotConnected("the connection ended while the prefix was listed")
+                raise NotConnected("the connection was lost while listing the prefix")
             values.update((each.key, each.value) for each in page.kvs)
         return values, revision
 

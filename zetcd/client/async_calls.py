@@ -1,4 +1,4 @@
-"""The client methods for keys, leases, the cluster and watches."""
+"""Client methods for keys, leases, cluster management and watches."""
 
 # ruff: noqa: ASYNC109 - a timeout travels with the request, so that the server gives up too
 
@@ -87,7 +87,7 @@ if TYPE_CHECKING:
 
 
 class AsyncCalls(AsyncWatchCalls, AsyncUserCalls):
-    """The key-value, lease, cluster and watch methods of a client."""
+    """Provides the client's key-value, lease, cluster and watch methods."""
 
     # --- keys -------------------------------------------------------------------------------------
 
@@ -122,10 +122,10 @@ class AsyncCalls(AsyncWatchCalls, AsyncUserCalls):
         timeout: float | None = None,
         **options: Unpack[PutOptions],
     ) -> PutResponse | PutTTLResponse:
-        """Write one key; with ``ttl`` it expires after that many seconds, unless it is written again.
+        """Write a key. If ``ttl`` is given, the key expires after that many seconds unless it is overwritten.
 
         Raises:
-            NotCapable: some member is too old for a ``ttl``, or the endpoint uses the etcd API.
+            NotCapable: a member is running a release that does not support ``ttl``, or the endpoint uses the etcd API.
         """
         if ttl is not None:
             return await self.call(put_ttl(key, value, ttl, **options), PutTTLResponse, timeout)
@@ -177,7 +177,7 @@ class AsyncCalls(AsyncWatchCalls, AsyncUserCalls):
     async def compact(
         self, revision: Revision, *, physical: bool = False, timeout: float | None = None
     ) -> CompactionResponse:
-        """Drop the history before ``revision``."""
+        """Discard the key history before ``revision``."""
         return await self.call(CompactionRequest(revision, physical), CompactionResponse, timeout)
 
     # --- leases -----------------------------------------------------------------------------------
@@ -185,7 +185,7 @@ class AsyncCalls(AsyncWatchCalls, AsyncUserCalls):
     async def lease_grant(
         self, ttl: int, lease_id: LeaseID = 0, *, timeout: float | None = None
     ) -> LeaseGrantResponse:
-        """Create a lease of ``ttl`` seconds. If the id is 0, the server chooses one."""
+        """Create a lease with a TTL of ``ttl`` seconds. If ``lease_id`` is 0, the server assigns an id."""
         return await self.call(LeaseGrantRequest(ttl, lease_id), LeaseGrantResponse, timeout)
 
     async def lease_revoke(
@@ -211,10 +211,10 @@ class AsyncCalls(AsyncWatchCalls, AsyncUserCalls):
         return response
 
     async def keep_alive(self, lease_id: LeaseID) -> AsyncIterator[LeaseKeepAliveResponse]:
-        """Renew a lease every third of its TTL, and yield each response.
+        """Renew a lease repeatedly, at intervals of one third of its TTL, and yield each response.
 
-        The lease is renewed only while the caller iterates, so the caller must request the next item before the TTL
-        runs out. `AsyncLeaseSession` renews in the background instead.
+        The lease is only renewed while the caller is iterating, so the caller must request the next item before the TTL
+        runs out. To renew a lease in the background, use `AsyncLeaseSession`.
 
         Raises:
             LeaseNotFound: the lease has expired or was revoked.
@@ -239,22 +239,22 @@ class AsyncCalls(AsyncWatchCalls, AsyncUserCalls):
     async def time_to_live(
         self, lease_id: LeaseID, *, keys: bool = False, timeout: float | None = None
     ) -> LeaseTimeToLiveResponse:
-        """Return the remaining TTL of a lease, which is -1 if the lease has expired or was revoked."""
+        """Return a lease's remaining TTL. The TTL is -1 if the lease has expired or been revoked."""
         request = LeaseTimeToLiveRequest(lease_id, keys)
         return await self.call(request, LeaseTimeToLiveResponse, timeout)
 
     async def leases(self, *, timeout: float | None = None) -> LeaseLeasesResponse:
-        """List the leases."""
+        """List all leases."""
         return await self.call(LeaseLeasesRequest(), LeaseLeasesResponse, timeout)
 
     # --- cluster ----------------------------------------------------------------------------------
 
     async def status(self, *, timeout: float | None = None) -> StatusResponse:
-        """Return the status of the member this client talks to."""
+        """Return the status of the member that this client is connected to."""
         return await self.call(StatusRequest(), StatusResponse, timeout)
 
     async def health(self, *, timeout: float | None = None) -> Verdict:
-        """Return the cluster's health as the connected member sees it. This call needs no quorum."""
+        """Return the cluster's health as seen by the connected member. This call does not require a quorum."""
         from zetcd.health.verdict import from_json  # noqa: PLC0415 - costs time to load
 
         response = await self.call(HealthRequest(), HealthResponse, timeout)
@@ -263,23 +263,23 @@ class AsyncCalls(AsyncWatchCalls, AsyncUserCalls):
     async def hash_kv(
         self, revision: Revision = 0, *, timeout: float | None = None
     ) -> HashKVResponse:
-        """Return the connected member's key-value hash at ``revision``; 0 means the current revision."""
+        """Return the connected member's key-value hash at ``revision``, or at the current revision if 0."""
         return await self.call(HashKVRequest(revision), HashKVResponse, timeout)
 
     async def defragment(self, *, timeout: float | None = None) -> DefragmentResponse:
-        """Release the free pages of the connected member's store. The member keeps serving meanwhile."""
+        """Release free pages in the connected member's store. The member continues to serve requests."""
         return await self.call(DefragmentRequest(), DefragmentResponse, timeout)
 
     async def save_snapshot(
         self, write: Callable[[bytes], object], *, timeout: float | None = None
     ) -> str:
-        """Pass a snapshot of the connected member to ``write`` in chunks, and return its version.
+        """Stream a snapshot from the connected member to ``write`` in chunks, and return the snapshot's version.
 
-        The snapshot has etcd's file format. ``timeout`` applies to each chunk, and the first chunk arrives only after
-        the member has created the whole file.
+        The snapshot uses etcd's file format. ``timeout`` applies to each chunk separately. Note that the first chunk
+        does not arrive until the member has created the entire file.
 
         Raises:
-            CorruptSnapshot: the snapshot was damaged in transit.
+            CorruptSnapshot: the snapshot was corrupted in transit.
         """
         reads = saving(write)
         request = next(reads)
@@ -293,40 +293,40 @@ class AsyncCalls(AsyncWatchCalls, AsyncUserCalls):
     async def alarm_list(
         self, alarm: AlarmType = AlarmType.NONE, *, timeout: float | None = None
     ) -> AlarmResponse:
-        """List the active alarms. The type NONE selects all alarms."""
+        """List the active alarms of the given type, or of all types if ``alarm`` is NONE."""
         request = AlarmRequest(AlarmAction.GET, 0, alarm)
         return await self.call(request, AlarmResponse, timeout)
 
     async def alarm_activate(
         self, alarm: AlarmMember, *, timeout: float | None = None
     ) -> AlarmResponse:
-        """Raise an alarm for the whole cluster."""
+        """Raise a cluster-wide alarm."""
         request = AlarmRequest(AlarmAction.ACTIVATE, alarm.member_id, alarm.alarm)
         return await self.call(request, AlarmResponse, timeout)
 
     async def alarm_disarm(
         self, alarm: AlarmMember, *, timeout: float | None = None
     ) -> AlarmResponse:
-        """Clear an alarm. It may be raised again if its cause remains."""
+        """Clear an alarm. It may be raised again if the underlying problem persists."""
         request = AlarmRequest(AlarmAction.DEACTIVATE, alarm.member_id, alarm.alarm)
         return await self.call(request, AlarmResponse, timeout)
 
     async def member_list(
         self, *, linearizable: bool = True, timeout: float | None = None
     ) -> MemberListResponse:
-        """List the members."""
+        """List the cluster's members."""
         return await self.call(MemberListRequest(linearizable), MemberListResponse, timeout)
 
     async def member_add(
         self, peer_urls: Sequence[str], *, is_learner: bool = False, timeout: float | None = None
     ) -> MemberAddResponse:
-        """Add a member, which must then be started with ``initial-cluster-state = "existing"``.
+        """Add a member. The new member must then be started with ``initial-cluster-state = "existing"``.
 
         Raises:
-            MemberBadURLs: there is no URL, or a URL is invalid.
-            PeerURLExist: another member uses one of the URLs.
-            TooManyLearners: the limit on learners is reached (``max-learners``).
-            MemberNotEnoughStarted, Unhealthy: the quorum would be in danger.
+            MemberBadURLs: no URLs were given, or one of them is invalid.
+            PeerURLExist: one of the URLs is already in use by another member.
+            TooManyLearners: the cluster already has the maximum number of learners (``max-learners``).
+            MemberNotEnoughStarted, Unhealthy: adding the member would risk losing quorum.
         """
         request = MemberAddRequest(_urls(peer_urls), is_learner)
         return await self.call(request, MemberAddResponse, timeout)
@@ -338,18 +338,18 @@ class AsyncCalls(AsyncWatchCalls, AsyncUserCalls):
 
         Raises:
             MemberNotFound: no member has this id.
-            MemberNotEnoughStarted, Unhealthy: the quorum would be in danger.
+            MemberNotEnoughStarted, Unhealthy: removing the member would risk losing quorum.
         """
         return await self.call(MemberRemoveRequest(member_id), MemberRemoveResponse, timeout)
 
     async def member_update(
         self, member_id: NodeID, peer_urls: Sequence[str], *, timeout: float | None = None
     ) -> MemberUpdateResponse:
-        """Change the peer URLs of a member.
+        """Update a member's peer URLs.
 
         Raises:
             MemberNotFound: no member has this id.
-            PeerURLExist: another member uses one of the URLs.
+            PeerURLExist: one of the URLs is already in use by another member.
         """
         request = MemberUpdateRequest(member_id, _urls(peer_urls))
         return await self.call(request, MemberUpdateResponse, timeout)
@@ -381,7 +381,7 @@ class AsyncCalls(AsyncWatchCalls, AsyncUserCalls):
     async def watch(
         self, key: bytes | str, *, timeout: float | None = None, **options: Unpack[WatchOptions]
     ) -> AsyncWatch:
-        """Watch one key, or a range if ``range_end`` is given; returns once the watch exists."""
+        """Watch a key, or a range if ``range_end`` is given. Return once the server has created the watch."""
         return await self.open_watch(watch_request(key, **options), timeout)
 
     async def watch_prefix(
@@ -400,21 +400,21 @@ class AsyncCalls(AsyncWatchCalls, AsyncUserCalls):
         *,
         timeout: float | None = None,
     ) -> bytes:
-        """Replace a value with ``function(value)`` atomically, and return the new value.
+        """Atomically replace a key's value with ``function(value)``, and return the new value.
 
-        The function gets None if the key does not exist, and is called again after a conflict.
-        The key keeps its lease.
+        ``function`` receives None if the key does not exist, and is called again if there is a conflicting write. Any
+        lease attached to the key is preserved.
 
         Raises:
-            UnknownOutcome: the function's last result may or may not have been written.
-            ZetcdError: nothing was written.
+            UnknownOutcome: the last value returned by ``function`` may or may not have been written.
+            ZetcdError: the update failed and nothing was written.
         """
         return await compare_and_swap(self, key, function, self._deadline(timeout))
 
     async def cache_prefix(
         self, prefix: bytes | str, *, timeout: float | None = None
     ) -> AsyncPrefixCache:
-        """Return a self-updating local copy of a prefix. ``timeout`` applies to each request."""
+        """Return a self-updating local cache of the keys under ``prefix``. ``timeout`` applies to each request."""
         from zetcd.client.async_cache import AsyncPrefixCache  # noqa: PLC0415 - costs time to load
 
         return await AsyncPrefixCache(self, prefix, timeout)._open()
@@ -429,10 +429,9 @@ class AsyncCalls(AsyncWatchCalls, AsyncUserCalls):
         on_restored: Callable[[], object] | None = None,
         timeout: float | None = None,
     ) -> AsyncRegistration:
-        """Write a key that expires ``ttl`` seconds after this process ends, and write it again if it is lost.
+        """Register a key that expires ``ttl`` seconds after this process exits, and recreate it if it is lost.
 
-        The callbacks run in the background, and lease renewals are delayed until they return. ``timeout`` applies to
-        each request.
+        Callbacks run in the background and block lease renewal until they return. ``timeout`` applies to each request.
         """
         from zetcd.client.async_registration import AsyncRegistration  # noqa: PLC0415 - as above
 
@@ -449,7 +448,7 @@ def _urls(peer_urls: object) -> tuple[str, ...]:
 
 
 class AsyncTxn(Conditions):
-    """A transaction that `AsyncClient.txn` has started; ``commit`` executes it."""
+    """A transaction builder returned by `AsyncClient.txn`. Call ``commit`` to execute the transaction."""
 
     __slots__ = ("_client",)
 

@@ -1,12 +1,12 @@
-"""The asyncio client, which many tasks can use concurrently without blocking each other.
+"""The asyncio client. Multiple tasks can use it concurrently without blocking each other.
 
-ZeroMQ signals input through one edge-triggered file descriptor: it becomes readable once per change,
-and any send or receive may consume that change. So after every send this client also looks for input,
-and it reads until there is none.
+ZeroMQ signals input through a single edge-triggered file descriptor. The descriptor becomes readable once per state
+change, and any send or receive may consume that notification. The client therefore checks for input after every send,
+and keeps reading until no input remains.
 
 Invariants
-    - A client uses only the event loop in which its first call ran.
-    - Everything that arrived is read in one turn, so that a thousand answers cost one wake-up.
+    - A client is bound to the event loop in which its first call was made.
+    - All available input is read in a single pass, so a thousand responses require only one wakeup.
 """
 
 # ruff: noqa: ASYNC109 - a timeout travels with the request, so that the server gives up too
@@ -28,11 +28,11 @@ from zetcd.errors import Canceled
 
 
 class AsyncClient(AsyncCalls):
-    """An asyncio client; any number of tasks may use it at once."""
+    """An asyncio client that can be shared by any number of concurrent tasks."""
 
     def _prepare_waiting(self) -> None:
         self._loop: asyncio.AbstractEventLoop | None = None
-        #: The file descriptors that the event loop watches for this client.
+        #: The file descriptors that this client has registered with the event loop.
         self._descriptors: tuple[int, ...] = ()
         self._is_turn_planned = False
         self._timer: asyncio.TimerHandle | None = None
@@ -94,10 +94,10 @@ class AsyncClient(AsyncCalls):
             self._flush()
         _wake(stream.waiter)
 
-    # --- turns ------------------------------------------------------------------------------------
+    # --- event handling ---------------------------------------------------------------------------
 
     def _now(self) -> float:
-        """Return the time, after recording the event loop and checking whether the idle session has expired."""
+        """Return the current time. Also bind to the event loop and check whether the session expired while idle."""
         if self._loop is None:
             self._loop = asyncio.get_running_loop()
         now = time.monotonic()
@@ -105,13 +105,13 @@ class AsyncClient(AsyncCalls):
         return now
 
     def _turn(self) -> None:
-        """Read all frames that have arrived, and handle the timers that are due."""
+        """Read all available frames and process any expired timers."""
         self._is_turn_planned = False
         session, transport = self._session, self._transport
         if session.state is SessionState.CLOSED:
             return
         number, now = transport.number, time.monotonic()
-        # The order matters: frames that arrived before the connection ended must be handled first.
+        # The order matters: frames received before a disconnect must be processed before the disconnect itself.
         loss = transport.loss()
         frames = transport.receive()
         for frame in frames:
@@ -132,7 +132,7 @@ class AsyncClient(AsyncCalls):
             self._loop.call_soon(self._turn)
 
     def _flush(self) -> None:
-        """Open the connection that the session has requested, and send the session's queued frames."""
+        """Open a new connection if the session has requested one, and send any queued frames."""
         session, transport = self._session, self._transport
         if session.state is SessionState.CLOSED:
             return

@@ -1,7 +1,7 @@
 """Locks, elections and lease sessions for the asyncio client.
 
-They work like those of `zetcd.client.lock`, with a task instead of a thread. To stop waiting, cancel the waiting task,
-for example with ``asyncio.timeout``.
+These classes work like their counterparts in `zetcd.client.lock`, but use tasks instead of threads. To stop waiting for
+a lock or an election, cancel the waiting task, for example with ``asyncio.timeout``.
 """
 
 from __future__ import annotations
@@ -25,7 +25,7 @@ from zetcd.messages.kv import KeyValue
 
 
 class AsyncLeaseSession:
-    """A lease that a task keeps alive; make it with `AsyncLeaseSession.open`."""
+    """A lease that is kept alive by a background task. Use `AsyncLeaseSession.open` to create one."""
 
     def __init__(
         self,
@@ -35,17 +35,17 @@ class AsyncLeaseSession:
         expiry: float,
         on_lost: Callable[[], None] | None,
     ) -> None:
-        """Keep alive an existing lease that expires at ``expiry`` (monotonic seconds)."""
+        """Start renewing an existing lease that is due to expire at ``expiry`` (monotonic seconds)."""
         self._client = client
         self.lease_id = lease_id
         self.ttl = ttl
-        #: An event that is set once the lease has expired. Its locks and leaderships are then lost.
+        #: Set when the lease expires. Any lock or leadership held through the lease is lost at that point.
         self.lost = asyncio.Event()
         self._on_lost = on_lost
         self._clock = client._lease_clocks[lease_id] = LeaseClock(expiry)
         self._claims = Claims(self.lease_id, asyncio.Lock, self._clock, client._session.fence)
         self._is_closed = False
-        #: The tasks that run the first clean-up after a failed attempt.
+        #: Tasks that are running the initial cleanup after a failed acquisition.
         self._leaving: set[asyncio.Task[None]] = set()
         self._cleaner: asyncio.Task[None] | None = None
         self._task = asyncio.create_task(self._renew(), name=f"zetcd-lease-{lease_id:x}")
@@ -59,9 +59,9 @@ class AsyncLeaseSession:
         *,
         on_lost: Callable[[], None] | None = None,
     ) -> AsyncLeaseSession:
-        """Grant a lease of ``ttl`` seconds (or take over ``lease_id``) and keep it alive.
+        """Grant a lease with a TTL of ``ttl`` seconds, or adopt the lease ``lease_id``, and keep it alive.
 
-        ``on_lost`` is called once if the lease is lost without `close`.
+        ``on_lost`` is called once if the lease is lost for any reason other than a call to `close`.
         """
         begun = time.monotonic()
         if lease_id:
@@ -78,11 +78,11 @@ class AsyncLeaseSession:
 
     @property
     def is_lost(self) -> bool:
-        """Whether the session was closed, or its lease may have expired."""
+        """Whether the session has been closed or its lease may have expired."""
         return self._clock.is_lost
 
     async def close(self) -> None:
-        """Revoke the lease, which deletes its keys."""
+        """Revoke the lease, deleting all keys attached to it."""
         if self._is_closed or self._clock.owner.is_parent:
             return
         self._clock.give_up()
@@ -126,7 +126,7 @@ class AsyncLeaseSession:
             self._on_lost()
 
     def _end(self, claim: Claim[asyncio.Lock]) -> None:
-        """End an attempt to acquire a name. Any key that it leaves behind is deleted in the background."""
+        """Finish a lock or election attempt. Any leftover key is deleted in the background."""
         self._claims.end(claim)
         if claim.needs_clean_up and self._cleaner is None and not self._is_closed:
             self._cleaner = asyncio.create_task(self._clean_up())
@@ -148,10 +148,10 @@ async def _tried(clean_up: Awaitable[None], claim: Claim[asyncio.Lock]) -> None:
 
 
 class _AsyncContender(Holding[asyncio.Lock]):
-    """The base class of locks and elections, which acquires and releases one name."""
+    """Base class that implements acquiring and releasing for both locks and elections."""
 
     def __init__(self, session: AsyncLeaseSession, name: bytes | str) -> None:
-        """Contend for ``name`` with the lease of ``session``."""
+        """Create a contender for the lock or election called ``name``, using the lease from ``session``."""
         super().__init__(Contender(as_bytes("name", name), session.lease_id), session._clock)
         self._session = session
 
@@ -167,7 +167,7 @@ class _AsyncContender(Holding[asyncio.Lock]):
         try:
             own = await session._client.run(claim.acquire(value, waits=waits))
         except BaseException:
-            # Clean up in a task, so that the caller need not wait for an outage to end.
+            # Clean up in a separate task, so that the caller is not blocked for the duration of an outage.
             leaving = asyncio.create_task(_tried(self._leave(claim), claim))
             session._leaving.add(leaving)
             leaving.add_done_callback(session._leaving.discard)
@@ -180,7 +180,7 @@ class _AsyncContender(Holding[asyncio.Lock]):
         return True
 
     async def _take_claim(self) -> Claim[asyncio.Lock]:
-        """Wait for other attempts and their clean-ups, and return the claim with its mutex held."""
+        """Wait for other attempts to finish and clean up, then return the claim with its mutex held."""
         claim = self._session._claims.begin(self._name)
         try:
             while True:
@@ -209,7 +209,8 @@ class _AsyncContender(Holding[asyncio.Lock]):
         if claim is not None:
             await self._leave(claim)
         elif own is not None and not self._clock.is_gone:
-            # Retry a failed release. This is safe, because no later attempt has the same create revision.
+            # Retry a release that failed earlier. This is safe because any later acquisition has a different create
+            # revision.
             await self._session._client.run(recipe.release(own))
         if self._own is own:
             self._own = None
@@ -219,7 +220,7 @@ class AsyncLock(_AsyncContender):
     """A named distributed lock, which can be used as a context manager."""
 
     async def acquire(self) -> None:
-        """Wait until the lock is held.
+        """Acquire the lock, waiting until it becomes available.
 
         Raises:
             SessionExpired: the lease expired while waiting.
@@ -231,7 +232,10 @@ class AsyncLock(_AsyncContender):
         return await self._acquire(b"", waits=False)
 
     async def release(self) -> None:
-        """Release the lock. If this fails, the lock counts as released, and its key is deleted in the background."""
+        """Release the lock.
+
+        If the request fails, the lock is still considered released, and its key is deleted in the background.
+        """
         await self._release()
 
     async def __aenter__(self) -> Self:
@@ -243,7 +247,7 @@ class AsyncLock(_AsyncContender):
 
 
 class AsyncElection(_AsyncContender):
-    """A leader election among the candidates that campaign under the same name."""
+    """A leader election. All candidates that use the same election name compete with each other."""
 
     async def campaign(self, value: bytes | str) -> None:
         """Wait until this candidate is elected, and publish ``value`` to observers.
@@ -254,7 +258,7 @@ class AsyncElection(_AsyncContender):
         await self._acquire(as_bytes("value", value), waits=True)
 
     async def proclaim(self, value: bytes | str) -> None:
-        """Change the leader's published value without a new election.
+        """Update the leader's published value without holding a new election.
 
         Raises:
             ElectionNotLeader: this candidate is not the leader.
@@ -277,12 +281,12 @@ class AsyncElection(_AsyncContender):
         return await self._session._client.run(recipe.find_leader(self._name))
 
     def observe(self) -> AsyncIterator[KeyValue]:
-        """Yield the leader's key now, and again whenever the leader or its value changes."""
+        """Yield the current leader's key, and yield again whenever the leader or its value changes."""
         return observe(self._session._client, self._name)
 
 
 async def observe(client: AsyncClient, name: bytes | str) -> AsyncIterator[KeyValue]:
-    """Yield the leader's key and its changes without joining the election."""
+    """Yield the leader's key initially and on every change, without joining the election."""
     async for step in client.observe(recipe.observe(as_bytes("name", name))):
         yield step.kv
 

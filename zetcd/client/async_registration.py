@@ -1,6 +1,6 @@
-"""A key that exists while its process lives, and that is written again after it was lost.
+"""Keeps a key registered for as long as the process is running, and recreates the key if it is lost.
 
-Invariant: ``on_lost`` and ``on_restored`` alternate, beginning with ``on_lost``.
+Invariant: calls to ``on_lost`` and ``on_restored`` alternate, starting with ``on_lost``.
 """
 
 # ruff: noqa: ASYNC109 - a timeout travels with the request, so that the server gives up too
@@ -59,11 +59,11 @@ class AsyncRegistration:
 
     @property
     def is_registered(self) -> bool:
-        """Whether the lease is within its TTL, and the key existed at the last renewal."""
+        """Whether the lease is still valid and the key existed at the last renewal."""
         return not self._clock.is_lost
 
     async def close(self) -> None:
-        """Delete the key, or let it expire if the cluster is unreachable. A forked child does not delete it."""
+        """Delete the key, or let it expire if the cluster is unreachable. In a forked child, do nothing."""
         if self._background.owner.is_parent or self._background.is_stopped:
             return
         await self._background.stop()
@@ -88,7 +88,7 @@ class AsyncRegistration:
             logger().warning("the key %r stays until its lease expires: %s", self.key, error)
 
     async def _register(self, timeout: float | None) -> None:
-        """Write the key. Reuse the last lease if it is alive, so that failed attempts do not leak leases."""
+        """Write the key, reusing the previous lease if it is still alive so that retries do not leak leases."""
         client, begun = self._client, time.monotonic()
         if self.lease_id:
             try:
@@ -130,8 +130,8 @@ class AsyncRegistration:
         timeout = min(self._ttl * RENEW_SHARE, client.options.timeout)
         renewal = await client.keep_alive_once(self.lease_id, timeout=timeout)
         self._clock.renewed(begun + renewal.ttl)
-        # Check that the key still exists, because a deletion or a restore can remove it while its lease survives. Skip
-        # the check if the user may not read the key.
+        # Check that the key still exists, because a deletion or a restore can remove the key without affecting its
+        # lease. Skip the check if the user does not have read permission.
         with contextlib.suppress(PermissionDenied):
             if not (await client.get(self.key, count_only=True, timeout=timeout)).count:
                 self._clock.give_up()

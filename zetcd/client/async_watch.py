@@ -1,4 +1,4 @@
-"""The public watch object, and the runner that executes recipes through watches and calls."""
+"""The public watch object, and the runner that performs requests and watches on behalf of recipes."""
 
 # ruff: noqa: ASYNC109 - a timeout travels with the request, so that the server gives up too
 
@@ -25,17 +25,17 @@ R = TypeVar("R")
 
 
 class AsyncWatch:
-    """A watch, which yields responses when iterated. After a reconnect, it resumes where it left off.
+    """An iterable stream of watch responses. After a reconnect, the watch resumes where it left off.
 
-    Iteration raises `WatchCompacted` if the required history has been compacted, and other errors if the server cancels
-    the watch. It stops after `close`. Only one thread or task may iterate at a time.
+    Iteration raises `WatchCompacted` if the required history has been compacted, or another error if the server cancels
+    the watch. Calling `close` stops the iteration. Only one thread or task may iterate at a time.
     """
 
     def __init__(self, client: AsyncClientBase, stream: WatchStream) -> None:
         self._client = client
         self._stream = stream
         self._owner = Owner()
-        #: The response that `events` is iterating over, and its unread events.
+        #: The response that `events` is currently iterating over, along with its remaining events.
         self._begun: WatchResponse | None = None
         self._unread: deque[Event] = deque()
 
@@ -52,7 +52,7 @@ class AsyncWatch:
                 yield response
 
     async def events(self) -> AsyncIterator[Event]:
-        """Iterate over individual events. A later iteration continues where this one stopped."""
+        """Iterate over individual events. If iteration stops early, the next call resumes from the same point."""
         while self._unread or not self._stream.is_closed:
             if self._unread:
                 yield self._unread.popleft()
@@ -62,7 +62,7 @@ class AsyncWatch:
 
     @property
     def is_closed(self) -> bool:
-        """Whether `close` was called."""
+        """Whether `close` has been called."""
         return self._stream.is_closed
 
     @property
@@ -72,15 +72,17 @@ class AsyncWatch:
 
     @property
     def next_revision(self) -> Revision:
-        """The first revision that has not been read completely. Start a new watch here to resume."""
+        """The first revision that has not been fully read. To resume, start a new watch from this revision."""
         return self._unread[0].kv.mod_revision if self._unread else self._stream.unread_revision
 
     async def next(self, timeout: float | None = None) -> WatchResponse | None:
-        """Return the next response, or None after ``timeout`` seconds. Without a timeout, wait indefinitely.
+        """Return the next response, or None if none arrives within ``timeout`` seconds.
+
+        If no timeout is given, wait indefinitely.
 
         Raises:
-            WatchCompacted: history that the watch still needs is gone.
-            ZetcdError: the server ended the watch.
+            WatchCompacted: revisions that the watch has not received yet have been compacted.
+            ZetcdError: the server canceled the watch.
         """
         self._check_process()
         client, stream = self._client, self._stream
@@ -105,26 +107,26 @@ class AsyncWatch:
         """Wait until the server has created the watch.
 
         Raises:
-            ZetcdError: the server refused the watch, or did not answer by ``deadline`` (monotonic seconds).
+            ZetcdError: the server rejected the watch, or did not respond by ``deadline`` (monotonic seconds).
         """
         stream = self._stream
         while not stream.is_created and stream.error is None:
             if time.monotonic() >= deadline:
                 raise stream.last_error or self._client._session.last_error or DeadlineExceeded()
             await self._client._wait_news(stream, deadline, is_opening=True)
-        # An error after the watch's creation is raised only once the earlier responses have been read.
+        # Errors that occur after the watch is created are deferred until all preceding responses have been read.
         if stream.error is not None and not stream.is_created:
             raise stream.error
 
     async def wait_news(self, until: float) -> None:
-        """Wait until there is something to read, or until the monotonic time ``until``."""
+        """Wait until the watch is ready to be read or the monotonic time ``until`` is reached."""
         self._check_process()
         await self._client._wait_news(self._stream, until)
 
     def request_progress(self) -> None:
-        """Request a progress notification, which names the revision up to which all events were sent.
+        """Request a progress notification, which reports the revision up to which all events have been sent.
 
-        The server ignores the request while the watch is catching up. In that case, ask again.
+        The server ignores progress requests while the watch is catching up, so the request may need to be repeated.
         """
         self._check_process()
         with self._client._locked():
@@ -132,23 +134,23 @@ class AsyncWatch:
             self._client._flush()
 
     def close(self) -> None:
-        """End the watch, even while another thread or task waits for it."""
+        """Close the watch. This is safe to call while another thread or task is waiting on the watch."""
         if not self._owner.is_parent:
             with self._client._locked():
                 self._client._end_watch(self._stream)
 
     def _check_process(self) -> None:
         if self._owner.is_parent:
-            raise WatchCanceled("the watch was opened before a fork; open it again in this process")
+            raise WatchCanceled("the watch was opened before a fork; reopen it in this process")
 
 
 class AsyncWatchCalls(AsyncClientBase):
-    """The client methods that open watches and run recipes."""
+    """Provides the client methods for opening watches and running recipes."""
 
     async def open_watch(
         self, request: WatchCreateRequest, timeout: float | None = None
     ) -> AsyncWatch:
-        """Start the watch that ``request`` describes, and wait until the server has created it."""
+        """Open the watch described by ``request``, and wait until the server has created it."""
         deadline = self._deadline(timeout)
         with self._locked():
             self._check_open()
@@ -164,12 +166,12 @@ class AsyncWatchCalls(AsyncClientBase):
         return watch
 
     async def run(self, recipe: Generator[Step, StepResult, R], timeout: float | None = None) -> R:
-        """Run a recipe (`zetcd.client.recipe`) to completion. Without a timeout, wait indefinitely."""
+        """Run a recipe from `zetcd.client.recipe` to completion. If no timeout is given, wait indefinitely."""
         deadline = None if timeout is None else time.monotonic() + as_seconds(timeout)
         runner = AsyncRecipeRunner(self, recipe, deadline)
         try:
             emitted = await runner.advance()
-            assert emitted is None, "use observe"
+            assert emitted is None, "a recipe that emits keys must be run with observe"
             return cast(R, runner.outcome)
         finally:
             runner.close()
@@ -185,7 +187,7 @@ class AsyncWatchCalls(AsyncClientBase):
 
 
 class AsyncRecipeRunner:
-    """Performs the steps of one recipe, one after the other."""
+    """Executes a recipe's steps in sequence."""
 
     def __init__(
         self,
@@ -193,7 +195,7 @@ class AsyncRecipeRunner:
         recipe: Generator[Step, StepResult, object],
         deadline: float | None,
     ) -> None:
-        """Prepare a run that waits until ``deadline`` (monotonic seconds), or indefinitely if that is None."""
+        """Create a runner that stops waiting at ``deadline`` (monotonic seconds). None means no deadline."""
         self._client = client
         self._recipe = recipe
         self._deadline = deadline
@@ -202,7 +204,7 @@ class AsyncRecipeRunner:
         self.outcome: object = None
 
     async def advance(self) -> Emit | None:
-        """Run the recipe up to its next `Emit` step, and return that step, or None if the recipe has finished."""
+        """Run the recipe until its next `Emit` step and return that step. Return None when the recipe finishes."""
         result: StepResult = None
         error: ZetcdError | None = None
         while True:
@@ -238,11 +240,11 @@ class AsyncRecipeRunner:
         if response is None and self._watch.is_closed:
             raise WatchCanceled
         if response is None and left <= seconds:
-            raise DeadlineExceeded("no event arrived before the timeout")
+            raise DeadlineExceeded("timed out waiting for an event")
         return response
 
     def close(self) -> None:
-        """End the watch that a recipe left open."""
+        """Close the recipe's watch if it is still open."""
         if self._watch is not None:
             self._watch.close()
             self._watch = None

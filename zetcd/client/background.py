@@ -1,4 +1,4 @@
-"""Runs the loop of a recipe in a thread; `zetcd.client.async_background` does the same in a task."""
+"""Runs a recipe's background loop in a thread. `zetcd.client.async_background` is the asyncio equivalent."""
 
 from __future__ import annotations
 
@@ -10,7 +10,7 @@ from zetcd.client.log import logger
 
 
 class Background:
-    """A daemon thread that can be asked to stop."""
+    """A daemon thread that supports cooperative shutdown."""
 
     def __init__(self, name: str, loop: Callable[[], None]) -> None:
         """Prepare to run ``loop``, which must return once `is_stopped` is true."""
@@ -18,7 +18,8 @@ class Background:
         self._loop = loop
         self.owner = Owner()
         self.is_stopped = False
-        # Import logging now. If the thread were importing it during a fork, the child would inherit the import lock.
+        # Import logging before starting the thread. If the process forked while the thread was importing it, the child
+        # would inherit a held import lock.
         logger()
 
     def start(self) -> None:
@@ -27,7 +28,7 @@ class Background:
         self._thread.start()
 
     def restart_in_child(self, prepare: Callable[[], None]) -> None:
-        """Call ``prepare`` and start the loop again, because a fork does not copy threads."""
+        """Call ``prepare`` and restart the loop in a forked child, since threads do not survive a fork."""
 
         def restart() -> None:
             prepare()
@@ -36,11 +37,11 @@ class Background:
         self.owner.take_over(restart)
 
     def pause(self, seconds: float) -> None:
-        """Let the loop sleep for ``seconds``, or until it is stopped."""
+        """Pause the background loop for ``seconds``, waking early if it is stopped."""
         self._stopping.wait(seconds)
 
     def stop(self) -> None:
-        """Stop the loop, and wait for the request that it is making."""
+        """Stop the background loop, waiting for any in-flight request to complete."""
         self.is_stopped = True
         if not self.owner.is_parent:
             self._stopping.set()

@@ -1,6 +1,6 @@
-"""The base class of a client, which owns one session and sends requests through it.
+"""The client base class, which owns a session and sends requests through it.
 
-The subclass `Client` implements the methods that wait.
+Methods that wait for I/O are implemented by the `Client` subclass.
 """
 
 # Made from async_base.py by tools/synchronous.py: change that file.
@@ -35,7 +35,7 @@ T = TypeVar("T", bound=Response)
 
 
 class ClientBase(ABC):
-    """A client that can make requests of any kind."""
+    """Base class that provides generic methods for sending any type of request."""
 
     def __init__(
         self,
@@ -47,15 +47,15 @@ class ClientBase(ABC):
         password: str = "",
         token: str = "",
     ) -> None:
-        """Create a client. It connects when the first call is made.
+        """Create a client. The connection is established on the first call.
 
         Args:
             endpoints: a URL such as ``tcp://host:port``, a list of URLs, or a comma-separated string.
-            timeout: the default timeout of a call, in seconds.
-            options: all other settings. The other arguments override them.
+            timeout: the default timeout for each call, in seconds.
+            options: additional settings. The other arguments take precedence over these.
             user: the user to log in as. The client logs in again whenever its token expires.
             password: the user's password.
-            token: the token of an earlier login, as an alternative to ``user``.
+            token: a token from an earlier login, as an alternative to ``user``.
 
         Raises:
             InvalidArgument: an endpoint is invalid.
@@ -63,20 +63,21 @@ class ClientBase(ABC):
         self._options = merged(
             options, endpoints, timeout, user=user, password=password, token=token
         )
-        #: The options for any additional connections. They include the user of the last `authenticate` call.
+        #: Options for opening additional connections, including the credentials from the most recent `authenticate`
+        #: call.
         self._login_options = self._options
         self._owner = Owner()
         self._prepare(transport_for)
 
     def _prepare(self, make_transport: Callable[[ClientOptions, Callable[[], int]], Link]) -> None:
-        """Create the state that a forked child cannot share with its parent."""
-        # Reentrant, because a signal handler or a finalizer may use the client.
+        """Initialize the per-process state, which a forked child cannot share with its parent."""
+        # The mutex is reentrant because the client may be called from a signal handler or a finalizer.
         self._mutex = threading.RLock()
         self._session = ClientSession(self._login_options, random.Random())  # noqa: S311 - jitter
         self._transport = make_transport(self._login_options, self._session.frames_owed)
         self._prepare_waiting()
         close_when_collected(self, self._transport, self._session)
-        #: Clocks of the lease sessions that use this client.
+        #: Tracks the expiry time of each lease session that uses this client.
         self._lease_clocks: WeakValueDictionary[LeaseID, LeaseClock] = WeakValueDictionary()
 
     def __enter__(self) -> Self:
@@ -92,31 +93,33 @@ class ClientBase(ABC):
 
     @property
     def member_id(self) -> NodeID:
-        """The id of the member that answered last, or 0 before the first response."""
+        """The id of the member that responded most recently, or 0 before the first response."""
         return self._session.welcome.member_id if self._session.welcome else 0
 
     @property
     def cluster_id(self) -> int:
-        """The id of the cluster, or 0 before the first response."""
+        """The cluster id, or 0 before the first response."""
         return self._session.welcome.cluster_id if self._session.welcome else 0
 
     @property
     def endpoint(self) -> str:
-        """The endpoint in use; "" if there is none."""
+        """The current endpoint, or "" if there is no connection."""
         connection = self._session.connection
         return connection.endpoint if connection else ""
 
     @property
     def is_closed(self) -> bool:
-        """Whether `close` was called."""
+        """Whether `close` has been called."""
         return self._session.state is SessionState.CLOSED
 
     @property
     def has_fence(self) -> bool:
-        """Whether an unanswered write is prevented from taking effect after later writes and linearizable reads.
+        """Whether the client can fence writes that receive no response.
 
-        It is False until the first response arrives. It is also False over the etcd API, and while any member runs a
-        release before 0.3.0.
+        A fenced write cannot take effect after a subsequent write or linearizable read.
+
+        This property is False before the first response arrives, when using the etcd API, and while any member is
+        running a release older than 0.3.0.
         """
         return self._session.fence.is_available
 
@@ -124,7 +127,7 @@ class ClientBase(ABC):
         """Send a request and return its response, which must be of type ``kind``.
 
         Raises:
-            UnknownOutcome: a write was sent, and it may or may not have been applied.
+            UnknownOutcome: the write was sent, but it is not known whether it was applied.
             ZetcdError: the request failed and had no effect.
         """
         response = self.call_any(request, timeout)
@@ -135,7 +138,7 @@ class ClientBase(ABC):
     def _locked(self) -> threading.RLock:
         """Return the mutex that guards the session and the transport.
 
-        In a forked child, all three objects are replaced first.
+        In a forked child, the mutex, the session and the transport are recreated first.
         """
         self._notice_fork()
         return self._mutex
@@ -155,7 +158,7 @@ class ClientBase(ABC):
             raise Canceled("the client was closed")
 
     def _adopt(self, user: str, password: str, token: str) -> None:
-        """Authenticate as ``user`` from now on, including on later connections and after a fork."""
+        """Authenticate as ``user`` from now on, including after a reconnect or a fork."""
         with self._locked():
             self._login_options = replace(self._options, user=user, password=password, token="")
             self._transport.options = self._login_options
@@ -168,38 +171,38 @@ class ClientBase(ABC):
 
     @abstractmethod
     def call_any(self, request: Request, timeout: float | None = None) -> Response:
-        """Send a request and return its response, whatever its type."""
+        """Send a request and return the response without checking its type."""
 
     @abstractmethod
     def wait(self, seconds: float) -> None:
-        """Sleep while keeping the session and its watches running."""
+        """Sleep while continuing to service the session and its watches."""
 
     @abstractmethod
     def close(self) -> None:
-        """End the session; the client cannot be used afterwards."""
+        """Close the session. The client cannot be used afterward."""
 
     @abstractmethod
     def _prepare_waiting(self) -> None:
-        """Create the objects that this process needs in order to wait on a new session."""
+        """Create the per-process objects that are used to wait on a new session."""
 
     @abstractmethod
     def _now(self) -> float:
-        """Return the monotonic time, after letting the session check whether it expired while idle."""
+        """Check whether the session expired while idle, and return the current monotonic time."""
 
     @abstractmethod
     def _flush(self) -> None:
-        """Open the connection that the session has requested, and send the session's queued frames."""
+        """Open a new connection if the session has requested one, and send any queued frames."""
 
     @abstractmethod
     def _wait_news(self, stream: WatchStream, until: float, *, is_opening: bool = False) -> None:
-        """Wait until ``stream`` has something to read, or until the monotonic time ``until``.
+        """Wait until ``stream`` is ready to be read or the monotonic time ``until`` is reached.
 
-        With ``is_opening``, the wait also ends when the watch has been created.
+        If ``is_opening`` is true, also return as soon as the watch has been created.
         """
 
     @abstractmethod
     def _end_watch(self, stream: WatchStream) -> None:
-        """End a watch, and tell any caller that waits for it."""
+        """Cancel a watch and wake any caller that is waiting on it."""
 
 
 __all__ = ["ClientBase"]

@@ -1,4 +1,4 @@
-"""One request of a client, from the moment it is made until it has its answer."""
+"""Tracks a single client request from submission to completion."""
 
 from __future__ import annotations
 
@@ -27,7 +27,10 @@ _NEVER_HELD: Final = frozenset([kind for kind, row in CALLS.items() if not row.w
 
 
 class ResponseLost(UnknownOutcome):
-    """The write was applied, but its response was lost. For a transaction, it is unknown which branch ran."""
+    """Raised when a write was applied but its response was lost.
+
+    For a transaction, the client cannot tell which branch was executed.
+    """
 
     def __init__(self, cause: ZetcdError) -> None:
         super().__init__("the write was executed, but its response was lost")
@@ -44,13 +47,12 @@ def is_repeatable(request: Request) -> bool:
 
 
 class Call:
-    """One request, with its response or error once it has finished.
+    """A single request and, once it has completed, its response or error.
 
     Invariants
-        - ``is_done`` is true exactly when ``result`` or ``error`` is set. They are never both set.
-        - ``is_sent`` is true exactly when the current connection may have carried the call to the server.
-        - A call that is not repeatable and was sent ends without a second attempt, unless the server
-          itself said that nothing was done.
+        - ``is_done`` is true if and only if ``result`` or ``error`` is set. At most one of the two is set.
+        - ``is_sent`` is true if and only if the call may have reached the server over the current connection.
+        - Once sent, a non-idempotent call is never retried unless the server confirms that it had no effect.
     """
 
     __slots__ = (
@@ -75,7 +77,7 @@ class Call:
     )
 
     def __init__(self, request: Request, deadline: float) -> None:
-        """Encode ``request``, which times out at ``deadline`` (monotonic seconds).
+        """Encode ``request`` and create a call that times out at ``deadline`` (monotonic seconds).
 
         Raises:
             InvalidArgument: the request cannot be encoded.
@@ -84,11 +86,11 @@ class Call:
         self.request = request
         self.deadline = self._retry_until = deadline
         self.is_repeatable = is_repeatable(request)
-        #: Whether the call is retried if it is refused. A leader transfer is not retried, because its caller needs to
-        #: see the "not leader" error.
+        #: Whether to retry the call if it is rejected. Leadership transfers are not retried, because the caller needs
+        #: to see the "not leader" error.
         self.is_retried = type(request) is not MoveLeaderRequest
-        #: The protocol feature that this request needs, or "" if it needs none. A member without the feature would
-        #: ignore part of the request.
+        #: The protocol feature required by this request, or "" if none. A member that does not support the feature
+        #: would ignore part of the request.
         self.feature = ""
         if type(request) is LimitSetRequest:
             limit = request.limit
@@ -99,21 +101,21 @@ class Call:
         self.request_id = 0
         self.is_sent = False
         self.sent_at = 0.0
-        #: A revision that the session had already seen when the call was sent.
+        #: A store revision that the session observed before this call was sent.
         self.revision_before = 0
         self.attempts = 0
         self.parts: list[KeyValue] | None = None
         self.result: Response | None = None
         self.error: ZetcdError | None = None
-        #: Why the last attempt did not succeed.
+        #: The error from the most recent failed attempt.
         self.last_error: ZetcdError | None = None
         self.is_done = False
-        #: The object that the adapter wakes when the call is done.
+        #: The object that the client uses to wake the caller when the call completes.
         self.waiter: object = None
 
     @property
     def waits_for_fence(self) -> bool:
-        """Whether the call must not be sent while a fence is pending."""
+        """Whether the call must be held back while a fence is pending."""
         request = self.request
         if isinstance(request, RangeRequest):
             return not request.serializable
@@ -121,11 +123,11 @@ class Call:
 
     @property
     def is_traceable(self) -> bool:
-        """Whether the response to a fence can prove that this call was not executed."""
+        """Whether a fence response can confirm that this call was not executed."""
         return type(self.request) in _TRACEABLE
 
     def has_time_to_retry(self, at: float) -> bool:
-        """Return whether a call that was refused may be sent again at this time."""
+        """Return whether retrying a rejected call at time ``at`` would leave enough time before its deadline."""
         if not self.is_repeatable:
             reserve = answer_seconds(self.deadline - self.sent_at)
             self._retry_until = min(self._retry_until, self.deadline - reserve)
@@ -140,11 +142,11 @@ class Call:
         return self.result
 
     def expired(self, connection_error: ZetcdError | None) -> ZetcdError:
-        """Return the error of a call whose deadline passed."""
+        """Return the error to raise when the call's deadline has passed."""
         if self.is_sent and not self.is_repeatable:
             if isinstance(self.last_error, UnknownOutcome):
                 return self.last_error
-            return UnknownOutcome("no answer before the deadline; the outcome is unknown")
+            return UnknownOutcome("timed out waiting for a response; the outcome is unknown")
         if self.last_error is not None:
             return self.last_error
         if not self.is_sent and connection_error is not None:
@@ -152,11 +154,11 @@ class Call:
             if isinstance(connection_error, NotConnected):
                 error.text = connection_error.text
             return error
-        return DeadlineExceeded("no answer before the deadline")
+        return DeadlineExceeded("timed out waiting for a response")
 
 
 def unknown_outcome(cause: ZetcdError) -> UnknownOutcome:
-    """Return the unknown-outcome error for a write, keeping the text and code of ``cause``."""
+    """Wrap ``cause`` in an `UnknownOutcome` error, preserving its text and code."""
     error = UnknownOutcome(cause.detail or "the outcome is unknown")
     error.text, error.code = cause.text, cause.code
     error.__cause__ = cause
@@ -164,11 +166,11 @@ def unknown_outcome(cause: ZetcdError) -> UnknownOutcome:
 
 
 def wrong_answer(request: Request, response: Response) -> ZetcdError:
-    """Return the error for a response whose type does not match the request."""
+    """Return the error to raise when the response type does not match the request."""
     error = BadFrame(f"{type(response).__name__} answers {type(request).__name__}")
     return error if is_repeatable(request) else unknown_outcome(error)
 
 
 def lost_in_flight(reason: str) -> UnknownOutcome:
-    """Return the error for a write whose connection was lost before the response arrived."""
+    """Return the error to raise when the connection is lost while a write is in flight."""
     return unknown_outcome(TimeoutDueToConnectionLost(reason))

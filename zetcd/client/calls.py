@@ -1,4 +1,4 @@
-"""The client methods for keys, leases, the cluster and watches."""
+"""Client methods for keys, leases, cluster management and watches."""
 
 # Made from async_calls.py by tools/synchronous.py: change that file.
 
@@ -87,7 +87,7 @@ if TYPE_CHECKING:
 
 
 class Calls(WatchCalls, UserCalls):
-    """The key-value, lease, cluster and watch methods of a client."""
+    """Provides the client's key-value, lease, cluster and watch methods."""
 
     # --- keys -------------------------------------------------------------------------------------
 
@@ -122,10 +122,10 @@ class Calls(WatchCalls, UserCalls):
         timeout: float | None = None,
         **options: Unpack[PutOptions],
     ) -> PutResponse | PutTTLResponse:
-        """Write one key; with ``ttl`` it expires after that many seconds, unless it is written again.
+        """Write a key. If ``ttl`` is given, the key expires after that many seconds unless it is overwritten.
 
         Raises:
-            NotCapable: some member is too old for a ``ttl``, or the endpoint uses the etcd API.
+            NotCapable: a member is running a release that does not support ``ttl``, or the endpoint uses the etcd API.
         """
         if ttl is not None:
             return self.call(put_ttl(key, value, ttl, **options), PutTTLResponse, timeout)
@@ -177,7 +177,7 @@ class Calls(WatchCalls, UserCalls):
     def compact(
         self, revision: Revision, *, physical: bool = False, timeout: float | None = None
     ) -> CompactionResponse:
-        """Drop the history before ``revision``."""
+        """Discard the key history before ``revision``."""
         return self.call(CompactionRequest(revision, physical), CompactionResponse, timeout)
 
     # --- leases -----------------------------------------------------------------------------------
@@ -185,7 +185,7 @@ class Calls(WatchCalls, UserCalls):
     def lease_grant(
         self, ttl: int, lease_id: LeaseID = 0, *, timeout: float | None = None
     ) -> LeaseGrantResponse:
-        """Create a lease of ``ttl`` seconds. If the id is 0, the server chooses one."""
+        """Create a lease with a TTL of ``ttl`` seconds. If ``lease_id`` is 0, the server assigns an id."""
         return self.call(LeaseGrantRequest(ttl, lease_id), LeaseGrantResponse, timeout)
 
     def lease_revoke(
@@ -211,10 +211,10 @@ class Calls(WatchCalls, UserCalls):
         return response
 
     def keep_alive(self, lease_id: LeaseID) -> Iterator[LeaseKeepAliveResponse]:
-        """Renew a lease every third of its TTL, and yield each response.
+        """Renew a lease repeatedly, at intervals of one third of its TTL, and yield each response.
 
-        The lease is renewed only while the caller iterates, so the caller must request the next item before the TTL
-        runs out. `LeaseSession` renews in the background instead.
+        The lease is only renewed while the caller is iterating, so the caller must request the next item before the TTL
+        runs out. To renew a lease in the background, use `LeaseSession`.
 
         Raises:
             LeaseNotFound: the lease has expired or was revoked.
@@ -239,45 +239,45 @@ class Calls(WatchCalls, UserCalls):
     def time_to_live(
         self, lease_id: LeaseID, *, keys: bool = False, timeout: float | None = None
     ) -> LeaseTimeToLiveResponse:
-        """Return the remaining TTL of a lease, which is -1 if the lease has expired or was revoked."""
+        """Return a lease's remaining TTL. The TTL is -1 if the lease has expired or been revoked."""
         request = LeaseTimeToLiveRequest(lease_id, keys)
         return self.call(request, LeaseTimeToLiveResponse, timeout)
 
     def leases(self, *, timeout: float | None = None) -> LeaseLeasesResponse:
-        """List the leases."""
+        """List all leases."""
         return self.call(LeaseLeasesRequest(), LeaseLeasesResponse, timeout)
 
     # --- cluster ----------------------------------------------------------------------------------
 
     def status(self, *, timeout: float | None = None) -> StatusResponse:
-        """Return the status of the member this client talks to."""
+        """Return the status of the member that this client is connected to."""
         return self.call(StatusRequest(), StatusResponse, timeout)
 
     def health(self, *, timeout: float | None = None) -> Verdict:
-        """Return the cluster's health as the connected member sees it. This call needs no quorum."""
+        """Return the cluster's health as seen by the connected member. This call does not require a quorum."""
         from zetcd.health.verdict import from_json  # noqa: PLC0415 - costs time to load
 
         response = self.call(HealthRequest(), HealthResponse, timeout)
         return from_json(response.verdict)
 
     def hash_kv(self, revision: Revision = 0, *, timeout: float | None = None) -> HashKVResponse:
-        """Return the connected member's key-value hash at ``revision``; 0 means the current revision."""
+        """Return the connected member's key-value hash at ``revision``, or at the current revision if 0."""
         return self.call(HashKVRequest(revision), HashKVResponse, timeout)
 
     def defragment(self, *, timeout: float | None = None) -> DefragmentResponse:
-        """Release the free pages of the connected member's store. The member keeps serving meanwhile."""
+        """Release free pages in the connected member's store. The member continues to serve requests."""
         return self.call(DefragmentRequest(), DefragmentResponse, timeout)
 
     def save_snapshot(
         self, write: Callable[[bytes], object], *, timeout: float | None = None
     ) -> str:
-        """Pass a snapshot of the connected member to ``write`` in chunks, and return its version.
+        """Stream a snapshot from the connected member to ``write`` in chunks, and return the snapshot's version.
 
-        The snapshot has etcd's file format. ``timeout`` applies to each chunk, and the first chunk arrives only after
-        the member has created the whole file.
+        The snapshot uses etcd's file format. ``timeout`` applies to each chunk separately. Note that the first chunk
+        does not arrive until the member has created the entire file.
 
         Raises:
-            CorruptSnapshot: the snapshot was damaged in transit.
+            CorruptSnapshot: the snapshot was corrupted in transit.
         """
         reads = saving(write)
         request = next(reads)
@@ -291,36 +291,36 @@ class Calls(WatchCalls, UserCalls):
     def alarm_list(
         self, alarm: AlarmType = AlarmType.NONE, *, timeout: float | None = None
     ) -> AlarmResponse:
-        """List the active alarms. The type NONE selects all alarms."""
+        """List the active alarms of the given type, or of all types if ``alarm`` is NONE."""
         request = AlarmRequest(AlarmAction.GET, 0, alarm)
         return self.call(request, AlarmResponse, timeout)
 
     def alarm_activate(self, alarm: AlarmMember, *, timeout: float | None = None) -> AlarmResponse:
-        """Raise an alarm for the whole cluster."""
+        """Raise a cluster-wide alarm."""
         request = AlarmRequest(AlarmAction.ACTIVATE, alarm.member_id, alarm.alarm)
         return self.call(request, AlarmResponse, timeout)
 
     def alarm_disarm(self, alarm: AlarmMember, *, timeout: float | None = None) -> AlarmResponse:
-        """Clear an alarm. It may be raised again if its cause remains."""
+        """Clear an alarm. It may be raised again if the underlying problem persists."""
         request = AlarmRequest(AlarmAction.DEACTIVATE, alarm.member_id, alarm.alarm)
         return self.call(request, AlarmResponse, timeout)
 
     def member_list(
         self, *, linearizable: bool = True, timeout: float | None = None
     ) -> MemberListResponse:
-        """List the members."""
+        """List the cluster's members."""
         return self.call(MemberListRequest(linearizable), MemberListResponse, timeout)
 
     def member_add(
         self, peer_urls: Sequence[str], *, is_learner: bool = False, timeout: float | None = None
     ) -> MemberAddResponse:
-        """Add a member, which must then be started with ``initial-cluster-state = "existing"``.
+        """Add a member. The new member must then be started with ``initial-cluster-state = "existing"``.
 
         Raises:
-            MemberBadURLs: there is no URL, or a URL is invalid.
-            PeerURLExist: another member uses one of the URLs.
-            TooManyLearners: the limit on learners is reached (``max-learners``).
-            MemberNotEnoughStarted, Unhealthy: the quorum would be in danger.
+            MemberBadURLs: no URLs were given, or one of them is invalid.
+            PeerURLExist: one of the URLs is already in use by another member.
+            TooManyLearners: the cluster already has the maximum number of learners (``max-learners``).
+            MemberNotEnoughStarted, Unhealthy: adding the member would risk losing quorum.
         """
         request = MemberAddRequest(_urls(peer_urls), is_learner)
         return self.call(request, MemberAddResponse, timeout)
@@ -332,18 +332,18 @@ class Calls(WatchCalls, UserCalls):
 
         Raises:
             MemberNotFound: no member has this id.
-            MemberNotEnoughStarted, Unhealthy: the quorum would be in danger.
+            MemberNotEnoughStarted, Unhealthy: removing the member would risk losing quorum.
         """
         return self.call(MemberRemoveRequest(member_id), MemberRemoveResponse, timeout)
 
     def member_update(
         self, member_id: NodeID, peer_urls: Sequence[str], *, timeout: float | None = None
     ) -> MemberUpdateResponse:
-        """Change the peer URLs of a member.
+        """Update a member's peer URLs.
 
         Raises:
             MemberNotFound: no member has this id.
-            PeerURLExist: another member uses one of the URLs.
+            PeerURLExist: one of the URLs is already in use by another member.
         """
         request = MemberUpdateRequest(member_id, _urls(peer_urls))
         return self.call(request, MemberUpdateResponse, timeout)
@@ -373,7 +373,7 @@ class Calls(WatchCalls, UserCalls):
     def watch(
         self, key: bytes | str, *, timeout: float | None = None, **options: Unpack[WatchOptions]
     ) -> Watch:
-        """Watch one key, or a range if ``range_end`` is given; returns once the watch exists."""
+        """Watch a key, or a range if ``range_end`` is given. Return once the server has created the watch."""
         return self.open_watch(watch_request(key, **options), timeout)
 
     def watch_prefix(
@@ -392,19 +392,19 @@ class Calls(WatchCalls, UserCalls):
         *,
         timeout: float | None = None,
     ) -> bytes:
-        """Replace a value with ``function(value)`` atomically, and return the new value.
+        """Atomically replace a key's value with ``function(value)``, and return the new value.
 
-        The function gets None if the key does not exist, and is called again after a conflict.
-        The key keeps its lease.
+        ``function`` receives None if the key does not exist, and is called again if there is a conflicting write. Any
+        lease attached to the key is preserved.
 
         Raises:
-            UnknownOutcome: the function's last result may or may not have been written.
-            ZetcdError: nothing was written.
+            UnknownOutcome: the last value returned by ``function`` may or may not have been written.
+            ZetcdError: the update failed and nothing was written.
         """
         return compare_and_swap(self, key, function, self._deadline(timeout))
 
     def cache_prefix(self, prefix: bytes | str, *, timeout: float | None = None) -> PrefixCache:
-        """Return a self-updating local copy of a prefix. ``timeout`` applies to each request."""
+        """Return a self-updating local cache of the keys under ``prefix``. ``timeout`` applies to each request."""
         from zetcd.client.cache import PrefixCache  # noqa: PLC0415 - costs time to load
 
         return PrefixCache(self, prefix, timeout)._open()
@@ -419,10 +419,9 @@ class Calls(WatchCalls, UserCalls):
         on_restored: Callable[[], object] | None = None,
         timeout: float | None = None,
     ) -> Registration:
-        """Write a key that expires ``ttl`` seconds after this process ends, and write it again if it is lost.
+        """Register a key that expires ``ttl`` seconds after this process exits, and recreate it if it is lost.
 
-        The callbacks run in the background, and lease renewals are delayed until they return. ``timeout`` applies to
-        each request.
+        Callbacks run in the background and block lease renewal until they return. ``timeout`` applies to each request.
         """
         from zetcd.client.registration import Registration  # noqa: PLC0415 - as above
 
@@ -439,7 +438,7 @@ def _urls(peer_urls: object) -> tuple[str, ...]:
 
 
 class Txn(Conditions):
-    """A transaction that `Client.txn` has started; ``commit`` executes it."""
+    """A transaction builder returned by `Client.txn`. Call ``commit`` to execute the transaction."""
 
     __slots__ = ("_client",)
 

@@ -1,9 +1,10 @@
-"""Tracks the locks and elections of a lease, and the keys left to clean up (docs/protocol.md, 15.5).
+"""Tracks a lease's locks and elections, and any keys that still need cleanup (docs/protocol.md, 15.5).
 
 Invariants
-    - A key is deleted only on the condition that it has a known create revision.
-    - An attempt never adopts a key whose deletion may be on its way: it finishes the clean-up first.
-    - Only the holder of a claim's mutex runs its recipes.
+    - A key is only deleted if its create revision matches a known value.
+    - An acquisition attempt finishes any pending cleanup first, so it never reuses a key for which a delete request may
+      still be in flight.
+    - A claim's recipes are only run while holding its mutex.
 """
 
 from __future__ import annotations
@@ -23,22 +24,26 @@ from zetcd.common.scalars import LeaseID, Revision
 from zetcd.errors import SessionExpired, UnknownOutcome, ZetcdError
 from zetcd.messages.kv import Compare
 
-#: Pause between two rounds of clean-ups in the background.
+#: The interval between background cleanup passes.
 CLEAN_UP_SECONDS: Final = 1.0
 
 Mutex = TypeVar("Mutex")
 
 
 class LeaseClock:
-    """Tracks whether a lease is certainly alive. Once it may have expired, it counts as lost permanently."""
+    """Tracks whether a lease is guaranteed to be alive.
+
+    As soon as the lease might have expired, it is considered permanently lost.
+    """
 
     def __init__(self, expiry: float) -> None:
-        """Treat the lease as alive until ``expiry``, in monotonic seconds."""
+        """Start tracking a lease that is valid until ``expiry`` (monotonic seconds)."""
         self._expiry = expiry
         self._is_lost = False
-        #: The owning process. A forked child does not hold its parent's lease, and releases none of its keys.
+        #: The process that owns the lease. A forked child does not hold its parent's lease, and never deletes the keys
+        #: attached to it.
         self.owner = Owner()
-        #: Whether the cluster has confirmed that the lease and its keys are gone.
+        #: Whether the cluster has confirmed that the lease and its keys no longer exist.
         self.is_gone = False
 
     @property
@@ -49,20 +54,20 @@ class LeaseClock:
         return self._is_lost
 
     def renewed(self, expiry: float) -> None:
-        """Extend the lease to ``expiry``, unless it was lost meanwhile."""
+        """Extend the lease to ``expiry``, unless it has already been lost."""
         if not self.is_lost:
             self._expiry = expiry
 
     def give_up(self) -> None:
-        """Count the lease as lost."""
+        """Mark the lease as lost."""
         self._is_lost = True
 
     def gone(self) -> None:
-        """Record that the cluster no longer has this lease."""
+        """Record that the lease no longer exists in the cluster."""
         self._is_lost = self.is_gone = True
 
     def check(self) -> None:
-        """Raise `SessionExpired` if the lease is lost."""
+        """Raise `SessionExpired` if the lease has been lost."""
         self.check_process()
         if self.is_lost:
             raise SessionExpired("the lease has expired")
@@ -76,38 +81,39 @@ class LeaseClock:
 
 
 class Claim(Generic[Mutex]):
-    """The key with which one lease contends for one lock or election."""
+    """Manages the key that a lease session uses to compete for a lock or election."""
 
     def __init__(self, contender: Contender, mutex: Mutex, clock: LeaseClock, fence: Fence) -> None:
-        """Start without a key. ``fence`` belongs to the client that makes the attempts."""
+        """Create a claim that has no key yet. ``fence`` must belong to the client that sends the claim's requests."""
         self.contender = contender
-        #: Held from the start of an attempt until its first clean-up has ended, and during each later clean-up.
+        #: Held from the start of an acquisition attempt until its initial cleanup finishes, and again during each
+        #: cleanup retry.
         self.mutex = mutex
-        #: The thread whose attempt has the mutex; always None with asyncio.
+        #: The thread that holds the mutex for an acquisition attempt. Always None in the asyncio client.
         self.thread: threading.Thread | None = None
-        #: The number of attempts that hold the name or wait for it.
+        #: The number of callers that are holding or waiting for this lock or leadership.
         self.attempts_count = 0
         self._clock = clock
         self._fence = fence
-        #: Whether an abandoned key may exist.
+        #: Whether this claim may have left an abandoned key in the cluster.
         self._is_abandoned = False
-        #: The create revision of the abandoned key; 0 if unknown.
+        #: The create revision of the abandoned key, or 0 if unknown.
         self._revision: Revision = 0
-        #: If a request to join the queue may still be executed, the value that `Fence.unfenced_count` had before it was
-        #: sent. Otherwise None.
+        #: The value of `Fence.unfenced_count` just before an enqueue request was sent, or None if no such request can
+        #: still be executed.
         self._unfenced_before: int | None = None
 
     @property
     def needs_clean_up(self) -> bool:
-        """Whether an abandoned key may exist, now or later."""
+        """Whether an abandoned key may exist, or may still be created by a delayed request."""
         return self._is_abandoned or self._unfenced_before is not None
 
     def acquire(
         self, value: bytes, *, waits: bool
     ) -> Generator[Step, StepResult, Ownership | None]:
-        """Join the queue for the name.
+        """Join the queue of contenders for the lock or election.
 
-        If the name is taken and ``waits`` is false, return None. The caller must call `abandon` later.
+        Return None if another contender is the owner and ``waits`` is false. The caller must eventually call `abandon`.
         """
         self._clock.check()
         if self._is_abandoned:
@@ -140,22 +146,22 @@ class Claim(Generic[Mutex]):
         return own, is_owner
 
     def _is_fenced(self) -> bool:
-        """Return whether all earlier requests to join the queue are certain not to be executed any more."""
+        """Return whether it is guaranteed that no earlier enqueue request can still be executed."""
         return self._fence.call is None and self._fence.unfenced_count == self._unfenced_before
 
     def abandon(self) -> bool:
-        """Abandon the key, and return whether it may exist."""
+        """Mark the key as abandoned, and return whether it may still exist in the cluster."""
         self._is_abandoned = self._is_abandoned or self._revision != 0
         return self._is_abandoned
 
     def log_failure(self, error: ZetcdError) -> None:
-        """Log that a clean-up has failed."""
+        """Log a failed cleanup."""
         logger().warning("cannot delete the key %r yet: %s", self.contender.key, error)
 
     def clean_up(self) -> Generator[Step, StepResult, None]:
         """Delete the abandoned key, if there is one."""
         if not self.needs_clean_up:
-            # Do not delete the key, because it may belong to another claim by now.
+            # Do not delete the key, because it may now belong to another claim.
             return
         is_fenced = self._is_fenced()
         if not self._clock.is_gone:
@@ -170,7 +176,7 @@ class Claim(Generic[Mutex]):
 
 
 class Claims(Generic[Mutex]):
-    """The thread-safe set of a lease's claims that are in use or need a clean-up."""
+    """A thread-safe collection of a lease's claims that are in use or awaiting cleanup."""
 
     def __init__(
         self, lease_id: LeaseID, new_mutex: Callable[[], Mutex], clock: LeaseClock, fence: Fence
@@ -183,7 +189,7 @@ class Claims(Generic[Mutex]):
         self._guard = threading.Lock()
 
     def begin(self, name: bytes) -> Claim[Mutex]:
-        """Register an attempt to acquire ``name``. The caller must call `end` afterwards."""
+        """Register an attempt to acquire ``name``. The caller must call `end` afterward."""
         with self._guard:
             claim = self._by_name.get(name)
             if claim is None:
@@ -194,19 +200,19 @@ class Claims(Generic[Mutex]):
             return claim
 
     def end(self, claim: Claim[Mutex]) -> None:
-        """Record that an attempt no longer holds its name or waits for it."""
+        """Unregister an acquisition attempt that is no longer holding or waiting for ``claim``."""
         with self._guard:
             claim.attempts_count -= 1
             if not claim.attempts_count and not claim.needs_clean_up:
                 del self._by_name[claim.contender.name]
 
     def is_wanted(self, name: bytes) -> bool:
-        """Return whether an attempt holds ``name`` or waits for it."""
+        """Return whether any caller is holding or waiting for the lock or election called ``name``."""
         claim = self._by_name.get(name)
         return claim is not None and claim.attempts_count > 0
 
     def to_clean(self) -> list[Claim[Mutex]]:
-        """Return the unused claims that need a clean-up, and forget the unused claims that do not."""
+        """Return the unused claims that need cleanup, and discard all other unused claims."""
         with self._guard:
             unused = [each for each in self._by_name.values() if not each.attempts_count]
             for claim in unused:
@@ -216,15 +222,15 @@ class Claims(Generic[Mutex]):
 
 
 class Holding(Generic[Mutex]):
-    """The local state of a lock or a candidate, which can be read without contacting the cluster."""
+    """The local state of a lock or election candidate. Reading it does not contact the cluster."""
 
     def __init__(self, contender: Contender, clock: LeaseClock) -> None:
         self._name = contender.name
         self._key = contender.key
         self._clock = clock
-        #: The claim, which is set from a successful attempt until its release begins.
+        #: The current claim. Set on acquisition and cleared as soon as the release starts.
         self._claim: Claim[Mutex] | None = None
-        #: The ownership, which is set from a successful attempt until its release has succeeded.
+        #: The current ownership record. Set on acquisition and cleared only after the release succeeds.
         self._own: Ownership | None = None
 
     @property
@@ -234,14 +240,14 @@ class Holding(Generic[Mutex]):
 
     @property
     def fencing_token(self) -> Revision:
-        """A number that increases with each new owner; 0 before acquisition and after release."""
+        """A number that increases with each new owner, or 0 before acquisition and after release."""
         return 0 if self._claim is None or self._own is None else self._own.fencing_token
 
     @property
     def is_held(self) -> bool:
-        """Whether the name was acquired and not released, and the lease is certainly alive."""
+        """Whether the lock or leadership is currently held and its lease is guaranteed to be alive."""
         return self._claim is not None and not self._clock.is_lost
 
     def is_owner(self) -> Compare:
-        """Return the condition for a transaction that must run only while the name is owned."""
+        """Return a transaction condition that is true only while this contender holds the lock or leadership."""
         return create_revision(self._key) == (self.fencing_token or -1)

@@ -1,11 +1,13 @@
-"""The synchronous client. Threads that wait for a response take turns at handling the connection's I/O.
+"""The synchronous client. Threads that are waiting for responses take turns handling the connection's I/O.
 
 Invariants
-    - Session and transport are used only with the mutex held, and no thread waits while it holds the mutex.
-    - ZeroMQ's descriptors are edge-triggered, and a send may consume an edge. So each send is followed by a read.
-    - An exception that interrupts a turn, such as `KeyboardInterrupt`, ends the connection, as frames may be lost.
-    - Nothing happens while no thread waits: a client that did nothing for longer than the server's idle timeout
-      begins a new session with its next call, and watches resume where they were.
+    - The session and transport are only accessed with the mutex held, and no thread blocks while holding it.
+    - Every send is followed by a read, because ZeroMQ's file descriptors are edge-triggered and a send may consume the
+      notification.
+    - If an exception such as `KeyboardInterrupt` interrupts I/O processing, the connection is closed, because frames
+      may have been lost.
+    - The client only does work while a thread is waiting on it. If it is idle for longer than the server's idle
+      timeout, the next call starts a new session, and watches resume where they left off.
 """
 
 from __future__ import annotations
@@ -28,26 +30,27 @@ from zetcd.client.watch import Watch
 from zetcd.client.watch_stream import WatchStream
 from zetcd.errors import ZetcdError
 
-#: A call ends at most this long after its deadline, even if the session lost track of it in an interrupted turn.
+#: The maximum time that a call can overrun its deadline, even if an exception during I/O processing caused the session
+#: to lose track of it.
 _GRACE_SECONDS: Final = 1.0
 
 
 class Client(Calls):
-    """A synchronous client. Threads may share it, and after a fork the child makes its own connection."""
+    """A thread-safe synchronous client. After a fork, the child process opens its own connection."""
 
     def _prepare_waiting(self) -> None:
         self._waiters = Waiters()
         weakref.finalize(self, _close_waiters, self._waiters, Owner()).atexit = False
-        #: The descriptors of the current connection.
+        #: The current connection's file descriptors.
         self._descriptors: tuple[int, ...] = ()
-        #: Whether to read without waiting for a notification, because the sockets are new or the last read hit its
-        #: limit.
+        #: Whether to read from the sockets without waiting for a notification. Set when the sockets are new or the
+        #: previous read hit the frame limit.
         self._has_backlog = False
-        #: The time at which the polling thread's poll times out.
+        #: The time at which the current poll will time out.
         self._poll_until = math.inf
 
     def close(self) -> None:
-        """Close the session and its sockets, and cancel the calls and watches that other threads wait for."""
+        """Close the session and its sockets, and cancel any calls and watches that other threads are waiting on."""
         with self._locked():
             if self.is_closed:
                 return
@@ -64,7 +67,7 @@ class Client(Calls):
     def call_many(
         self, requests: Sequence[Request], timeout: float | None = None
     ) -> list[Response | ZetcdError]:
-        """Pipeline several requests, and return the response or error of each, in order.
+        """Pipeline several requests, and return a response or an error for each one, in request order.
 
         The requests may be executed in any order.
         """
@@ -79,7 +82,7 @@ class Client(Calls):
         return [(each.error or each.unwrap()) if isinstance(each, Call) else each for each in calls]
 
     def wait(self, seconds: float) -> None:
-        """Sleep while keeping the session and its watches running."""
+        """Sleep while continuing to service the session and its watches."""
         self._wait_for(lambda: False, time.monotonic() + as_seconds(seconds, field="seconds"))
 
     def _wait_news(self, stream: WatchStream, until: float, *, is_opening: bool = False) -> None:
@@ -92,7 +95,7 @@ class Client(Calls):
             self._waiters.notify()
 
     def _complete(self, calls: Sequence[Call]) -> None:
-        """Send calls, and wait until each is done."""
+        """Send the calls and wait for all of them to complete."""
         try:
             for call in calls:
                 self._submit(call)
@@ -121,7 +124,8 @@ class Client(Calls):
         with self._locked():
             self._check_open()
             session, now = self._session, self._now()
-            # Frames that arrived since the last call may have ended the session.
+            # Process any frames received since the last call first, because they may show that the session has been
+            # closed.
             is_unattended = session.state is SessionState.READY and not self._waiters.polling
             if is_unattended and (now >= self._due_at() or poll(self._descriptors, 0)):
                 self._turn()
@@ -129,7 +133,10 @@ class Client(Calls):
             self._flush()
 
     def _wait_for(self, is_over: Callable[[], bool], until: float) -> None:
-        """Wait until ``is_over`` is true or ``until`` has passed. Serve the session unless another thread does."""
+        """Block until ``is_over`` returns true or the time ``until`` is reached.
+
+        While waiting, handle the session's I/O unless another thread is already doing so.
+        """
         mutex, waiters, waiter = self._locked(), self._waiters, Waiter(is_over)
         is_turn_due = is_late = False
         try:
@@ -153,7 +160,7 @@ class Client(Calls):
             with mutex:
                 waiters.finish(waiter)
 
-    # --- turns; all of these need the mutex ---------------------------------------------------------
+    # --- event handling (the mutex must be held) ----------------------------------------------------
 
     def _now(self) -> float:
         now = time.monotonic()
@@ -161,15 +168,15 @@ class Client(Calls):
         return now
 
     def _due_at(self) -> float:
-        """Return when the next turn is needed even without new input."""
+        """Return the time at which the session must next be serviced, even if no input arrives."""
         return 0.0 if self._has_backlog else self._session.wake_at
 
     def _turn(self) -> None:
-        """Read the frames that have arrived, and handle the timers that are due."""
+        """Read the available frames and process any expired timers."""
         session, transport, now = self._session, self._transport, time.monotonic()
         self._has_backlog = False
         try:
-            # The order matters: frames that arrived before the connection ended must be handled first.
+            # The order matters: frames received before a disconnect must be processed before the disconnect itself.
             loss = transport.loss()
             self._read(now)
             if loss:
@@ -181,7 +188,7 @@ class Client(Calls):
             raise
 
     def _recover(self) -> None:
-        """Replace the connection after an exception, so that watches resume and unanswered writes are fenced."""
+        """Reconnect after an exception, so that watches resume and unacknowledged writes are fenced."""
         if not self.is_closed:
             self._session.interrupted(time.monotonic())
             self._reconnect()

@@ -1,4 +1,4 @@
-"""The states of a client's connection, and its pauses between attempts."""
+"""Client connection states and retry delays."""
 
 from __future__ import annotations
 
@@ -8,11 +8,11 @@ from typing import Final, NamedTuple
 
 from zetcd.messages.client import GoAway
 
-#: The clients of a stopping member spread their reconnections over this time.
+#: When a member shuts down, its clients spread their reconnection attempts over this interval.
 _GOAWAY_SPREAD_SECONDS: Final = 0.1
-#: The longest reconnect delay that a member can impose on its clients.
+#: The maximum time that a member can instruct its clients to wait before reconnecting.
 _AWAY_SECONDS_MAX: Final = 10.0
-#: The maximum part of a write's timeout that is reserved for the response to its last attempt.
+#: The maximum time reserved at the end of a write's timeout for receiving the response to the final attempt.
 _ANSWER_SECONDS_MAX: Final = 0.5
 
 
@@ -24,34 +24,37 @@ class SessionState(IntEnum):
     READY = 2
     PAUSED = 3
     CLOSED = 4
-    #: Connected; requests wait for a token.
+    #: Connected, but requests are held back until an auth token is received.
     LOGGING_IN = 5
 
 
 class Connection(NamedTuple):
-    """The connection that the session requests. Each new connection number requires a new socket."""
+    """Identifies the connection that the session wants to use.
+
+    A new socket must be opened whenever the connection number changes.
+    """
 
     number: int
     endpoint: str
 
 
 def doubling_pause(rng: Random, first: float, longest: float, attempts: int) -> float:
-    """Return a delay that doubles with each attempt. Half of the delay is random jitter."""
+    """Return an exponential backoff delay. The delay doubles with each attempt, and half of it is jitter."""
     pause = min(first * 2.0 ** min(attempts, 30), longest)
     return pause * (0.5 + 0.5 * rng.random())
 
 
 def answer_seconds(timeout: float) -> float:
-    """Return the number of seconds at the end of a timeout during which a write is not retried.
+    """Return how many seconds before its deadline a write should stop being retried.
 
-    The response to a retry would probably come too late, and turn a certain failure into an unknown outcome.
+    A retry this close to the deadline would probably time out, turning a definite failure into an unknown outcome.
     """
     return min(timeout / 4, _ANSWER_SECONDS_MAX)
 
 
 def pause_after_goaway(rng: Random, goaway: GoAway, endpoints_count: int) -> float:
-    """Return the pause before the next connection."""
-    # Without jitter, all clients of a stopping member would reach the next one at the same moment.
+    """Return how long to wait before reconnecting after a GOAWAY."""
+    # Add jitter, so that when a member shuts down its clients do not all connect to the next member at once.
     if endpoints_count > 1:
         return _GOAWAY_SPREAD_SECONDS * rng.random()
     asked = min(max(goaway.reconnect_after_ms / 1000, 0), _AWAY_SECONDS_MAX)

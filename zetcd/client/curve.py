@@ -1,9 +1,10 @@
-"""Chooses the keys for encrypted native connections, and explains failed handshakes.
+"""Selects keys for encrypted native connections, and diagnoses handshake failures.
 
-A member has one key, and a client may know several: those of all members, and during a change of keys the old
-and the new ones. So at each endpoint the keys are tried in turn, beginning with the one that worked last.
+Each member has a single key, but a client may be configured with several: one per member, and both the old and new keys
+during a key rotation. For each endpoint, the client tries the keys one at a time, starting with the one that last
+worked.
 
-The key files are read for each connection, so changes take effect at the next connection.
+The key files are reread on every connection attempt, so changes take effect the next time the client connects.
 """
 
 from __future__ import annotations
@@ -23,45 +24,48 @@ _WRONG_MECHANISM: Final = int(zmq.PROTOCOL_ERROR_ZMTP_MECHANISM_MISMATCH)
 _FAILED_PROTOCOL: Final = int(zmq.EVENT_HANDSHAKE_FAILED_PROTOCOL)
 _FAILED_AUTH: Final = int(zmq.EVENT_HANDSHAKE_FAILED_AUTH)
 _FAILED: Final = int(zmq.EVENT_HANDSHAKE_FAILED_NO_DETAIL)
-#: After this many unexplained handshake failures in a row, the keys are assumed to be wrong. A member that is shutting
-#: down causes only one failure.
+#: The number of consecutive unexplained handshake failures after which the keys are assumed to be wrong. A member
+#: shutdown causes only a single failure.
 _FAILURES_MAX: Final = 3
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class CurveOptions:
-    """The paths of the key files for ``tcp://`` endpoints, as created by ``zetcd keys``."""
+    """Paths to the key files used for ``tcp://`` endpoints. Use ``zetcd keys`` to create these files."""
 
-    #: The file with the members' public keys. If empty, connections are unencrypted.
+    #: The file containing the members' public keys. If not set, connections are unencrypted.
     server_keys_file: str = ""
-    #: The file with the client's secret key. If empty, the client is anonymous.
+    #: The file containing the client's secret key. If not set, the client is anonymous.
     key_file: str = ""
-    #: The file with the client's public key. If empty, the key is derived from the secret key.
+    #: The file containing the client's public key. If not set, the public key is derived from the secret key.
     public_key_file: str = ""
 
 
 class Keyring:
-    """The keys of one client."""
+    """Manages a client's encryption keys."""
 
     def __init__(self, options: CurveOptions) -> None:
-        """Read the files.
+        """Load the key files.
 
         Raises:
             InvalidArgument: a key file is missing or invalid.
         """
         self._options = options
         if options.key_file and not options.server_keys_file:
-            raise InvalidArgument("key needs cacert too: a file with the members' public keys")
+            raise InvalidArgument(
+                "key requires cacert, the path of a file containing the members' public keys"
+            )
         if options.public_key_file and not options.key_file:
-            raise InvalidArgument("cert needs key too: the file with the secret key")
+            raise InvalidArgument("cert requires key, the path of the secret key file")
         #: The number of keys that each endpoint has rejected.
         self._positions: dict[str, int] = {}
-        #: The number of failed handshakes at each endpoint since its last successful one.
+        #: The number of consecutive handshake failures for each endpoint.
         self._failures: dict[str, int] = {}
-        #: Whether each probed endpoint is encrypted, or None if the probe could not tell.
+        #: Whether each probed endpoint uses encryption, or None if the probe was inconclusive.
         self._is_encrypted: dict[str, bool | None] = {}
         self._keys_count = 0
-        #: The key pair used last. An unencrypted client creates none, because its ZeroMQ may lack encryption.
+        #: The most recently used key pair. No pair is generated when encryption is disabled, because ZeroMQ may have
+        #: been built without encryption support.
         self._own = self._read_own() if self.is_needed else None
         self._read_servers()
 
@@ -84,7 +88,7 @@ class Keyring:
         if public is None or pair.public in public:
             return pair
         raise InvalidArgument(
-            f"cert {options.public_key_file}: does not belong to key {options.key_file}; leave it out"
+            f"cert {options.public_key_file}: does not match key {options.key_file}; omit the cert option"
         )
 
     def _read_servers(self) -> list[bytes]:
@@ -96,7 +100,9 @@ class Keyring:
             raise InvalidArgument(f"cacert {error}") from None
         if not keys:
             file = self._options.server_keys_file
-            raise InvalidArgument(f"cacert {file}: holds no key; add the members' .pub files")
+            raise InvalidArgument(
+                f"cacert {file}: contains no keys; add the contents of the members' .pub files"
+            )
         self._keys_count = len(keys)
         return keys
 
@@ -104,7 +110,7 @@ class Keyring:
         """Configure ``socket`` to encrypt its connection to ``endpoint``, if the client has keys.
 
         Raises:
-            InvalidArgument: a file cannot be used any more.
+            InvalidArgument: a key file has become unreadable or invalid.
         """
         if not self.is_needed:
             return
@@ -120,21 +126,23 @@ class Keyring:
         self._failures.pop(endpoint, None)
 
     def verdict(self, endpoint: str, event: int, value: int) -> str:
-        """Return why connections to ``endpoint`` will keep failing, or "" if a retry may succeed.
+        """Return the reason for a permanent failure to connect to ``endpoint``, or "" if a retry may succeed.
 
         Args:
-            endpoint: the endpoint whose connection has ended.
+            endpoint: the endpoint whose connection was closed.
             event: the event from ZeroMQ's socket monitor.
-            value: the event's value.
+            value: the value reported with the event.
         """
         options = self._options
         if event == _FAILED_AUTH:
             if not options.key_file or self._own is None:
-                return "it accepts only clients with a known key: name your key file (key)"
+                return (
+                    "the member only accepts clients with a known key: specify your key file (key)"
+                )
             public = self._own.public.decode("ascii")
             return (
-                f"it does not know the key in {options.key_file} (key): "
-                f'add "curve-public {public} NAME" to its native-client-keys-file'
+                f'the member does not recognize the key in {options.key_file} (key): add "curve-public {public} '
+                'NAME" to its native-client-keys-file'
             )
         if event == _FAILED_PROTOCOL and value == _WRONG_MECHANISM:
             return CLEAR if self.is_needed else ENCRYPTED
@@ -143,11 +151,14 @@ class Keyring:
         return self._verdict_without_reason(endpoint)
 
     def _verdict_without_reason(self, endpoint: str) -> str:
-        """Diagnose a handshake that the member ended. The cause may be a wrong key, a missing key or a shutdown."""
+        """Diagnose a handshake that the member aborted without giving a reason.
+
+        The cause may be a wrong key, a missing key or a shutdown.
+        """
         self._positions[endpoint] = self._positions.get(endpoint, 0) + 1
         failures = self._failures[endpoint] = self._failures.get(endpoint, 0) + 1
         if failures == 1:
-            # Probe now, so that the result is available when the next attempts fail.
+            # Start probing now, so that the result is ready if subsequent attempts also fail.
             threading.Thread(target=self._probe, args=(endpoint,), daemon=True).start()
         if failures < max(_FAILURES_MAX, 2 * self._keys_count):
             return ""
@@ -160,10 +171,10 @@ class Keyring:
         if not is_encrypted:
             return ""
         file = self._options.server_keys_file
-        return f"it has none of the keys in {file} (cacert): add its public key, the .pub file"
+        return f"the member's key does not match any key in {file} (cacert): add the public key from its .pub file"
 
     def _probe(self, endpoint: str) -> None:
-        """Find out whether ``endpoint`` is encrypted."""
+        """Check whether ``endpoint`` uses encryption."""
         with contextlib.suppress(OSError, ValueError):
             host, port = address_of(endpoint)
             self._is_encrypted[endpoint] = is_encrypted(host, port)

@@ -1,10 +1,12 @@
-"""Tracks the fence that prevents a client's unanswered writes from executing late (docs/protocol.md, 15.6).
+"""Tracks the fence that prevents unacknowledged writes from being applied later.
 
-An unanswered write may still be executed. Later writes and linearizable reads wait here until the cluster has ruled
-that out. The unanswered writes also wait here until their deadlines, and are sent again if the cluster confirms that
-they were not executed.
+See docs/protocol.md, section 15.6.
 
-Invariant: no write is sent while a fence is pending, so a fence concerns one session.
+A write that received no response may still be executed. Subsequent writes and linearizable reads are held back until
+the cluster guarantees that this can no longer happen. Unacknowledged writes are retained until their deadlines, and are
+resent if the cluster confirms that they were not executed.
+
+Invariant: no writes are sent while a fence is pending, so each fence applies to a single session.
 """
 
 from __future__ import annotations
@@ -18,19 +20,20 @@ from zetcd.messages.fence import FenceRequest, FenceResponse
 
 
 class Fence:
-    """The writes that a client must fence before it continues, and the calls that wait for the fence."""
+    """Tracks the unacknowledged writes that must be fenced, and the calls waiting for the fence."""
 
     def __init__(self) -> None:
-        #: Whether unanswered writes can be fenced.
+        #: Whether the session can fence writes that receive no response.
         self.is_available = False
-        #: The number of writes that may still take effect, because the session had no fence secret or the fence was
-        #: refused.
+        #: The number of writes that may still take effect, because the session had no fence secret or the fence request
+        #: was rejected.
         self.unfenced_count = 0
-        #: The call that requests the pending fence, or None if no fence is pending.
+        #: The pending fence request, or None if there is none.
         self.call: Call | None = None
         #: The calls that are held back by the pending fence.
         self.held: list[Call] = []
-        #: The writes whose outcome the fence may reveal, each with the error to raise if its outcome remains unknown.
+        #: Writes whose outcome may be resolved by the fence response. Each one carries the error to raise if its
+        #: outcome remains unknown.
         self.unresolved: list[Call] = []
         self._session_secret = b""
         self._secret = b""
@@ -38,12 +41,12 @@ class Fence:
         self._asked = FenceRequest(b"", 0)
 
     def welcomed(self, welcome: Welcome) -> None:
-        """Record that a new session has begun."""
+        """Record the start of a new session."""
         self._session_secret = welcome.fence_secret
         self.is_available = bool(welcome.fence_secret) and FENCE in welcome.features
 
     def note(self, write: Call) -> bool:
-        """Record a write of this session whose outcome is unknown; return whether it can be fenced."""
+        """Record that a write in the current session has an unknown outcome, and return whether it can be fenced."""
         if not self._session_secret:
             self.unfenced_count += 1
             return False
@@ -53,12 +56,12 @@ class Fence:
         return True
 
     def new_call(self, deadline: float) -> Call:
-        """Return a call that asks for the pending fence."""
+        """Create the call that sends the pending fence request."""
         self.call = Call(FenceRequest(self._secret, self._last_id), deadline)
         return self.call
 
     def body(self) -> bytes:
-        """Return the fence request that covers all writes recorded so far."""
+        """Return an encoded fence request that covers all writes recorded so far."""
         self.unresolved = [each for each in self.unresolved if not each.is_done]
         first_id = min((each.request_id for each in self.unresolved), default=0)
         revision = min((each.revision_before for each in self.unresolved), default=0)
@@ -66,7 +69,7 @@ class Fence:
         return encoded(self._asked)
 
     def is_settled_by(self, call: Call, now: float) -> bool:
-        """Return whether the finished ``call`` settles the pending fence. If not, the fence is requested again."""
+        """Return whether the completed ``call`` resolves the pending fence. If not, the request must be resent."""
         if isinstance(call.result, FenceResponse):
             self.is_available = True
             return self._asked.last_id == self._last_id
@@ -78,7 +81,10 @@ class Fence:
         return True
 
     def clear(self, call: Call) -> tuple[list[Call], list[tuple[Call, ZetcdError]]]:
-        """Clear the fence that ``call`` has settled. Return the calls to send, and the failed calls with errors."""
+        """Clear the pending fence after ``call`` has resolved it.
+
+        Return the calls that can now be sent, and the failed calls paired with their errors.
+        """
         executed: frozenset[int] | None = None
         if isinstance(call.result, FenceResponse) and call.result.is_known:
             executed = frozenset(call.result.executed)
@@ -101,6 +107,6 @@ class Fence:
 
 
 def _is_final(error: ZetcdError) -> bool:
-    """Return whether retrying the fence would be pointless."""
+    """Return whether the error is permanent, so that the fence request should not be retried."""
     is_token_refused = error.code is Code.UNAUTHENTICATED or isinstance(error, AuthOldRevision)
     return error.retry is RetryClass.NEVER or is_token_refused

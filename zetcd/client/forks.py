@@ -1,6 +1,6 @@
 """Lets an object detect that it was inherited through ``fork``.
 
-Process ids are compared at each use, because servers that fork in C do not run Python's fork hooks.
+The process id is checked on every use, because servers that fork from C code do not run Python's fork hooks.
 """
 
 from __future__ import annotations
@@ -17,16 +17,16 @@ class Owner:
 
     def __init__(self) -> None:
         self._pid = os.getpid()
-        #: Each process has its own mutex: an inherited one may be held by a thread that no longer exists.
+        #: One mutex per process, because an inherited mutex may be held by a thread that does not exist in the child.
         self._mutexes: dict[int, threading.Lock] = {}
 
     @property
     def is_parent(self) -> bool:
-        """Whether the owner is a parent process, from which this process inherited the object."""
+        """Whether the object was inherited through a fork and is still owned by a parent process."""
         return self._pid != os.getpid()
 
     def take_over(self, renew: Callable[[], None]) -> None:
-        """Make the current process the owner. One thread calls ``renew``, and the others wait for it."""
+        """Make the current process the owner. Only one thread calls ``renew``, while any others block."""
         pid = os.getpid()
         with self._mutexes.setdefault(pid, threading.Lock()):
             if self._pid != pid:
@@ -35,7 +35,10 @@ class Owner:
 
 
 def keep_inherited(resource: object) -> None:
-    """Keep the garbage collector from closing a parent's sockets, whose descriptors the child may have reused."""
+    """Prevent sockets inherited from the parent process from being garbage-collected.
+
+    Closing them is unsafe, because the child may have reused their file descriptors.
+    """
     _INHERITED.append(resource)
 
 

@@ -1,9 +1,9 @@
 """Locks, elections and lease sessions for the synchronous client.
 
-A `LeaseSession` renews its lease from a thread with a client of its own, so that renewals can fail over from an
-unresponsive member while the program's writes still wait there. The holder of a lock must watch
-`LeaseSession.lost`, and pass the fencing token to the protected resource, because a process that was stopped for
-longer than its TTL has lost the lock without noticing.
+A `LeaseSession` renews its lease in a background thread using a separate client, so that renewals can fail over even
+while the application's writes are blocked on an unresponsive member. A process that is paused for longer than the TTL
+loses its locks without noticing. A lock holder must therefore monitor `LeaseSession.lost` and pass the fencing token to
+the protected resource.
 """
 
 from __future__ import annotations
@@ -25,12 +25,12 @@ from zetcd.common.scalars import LeaseID
 from zetcd.errors import DeadlineExceeded, InvalidArgument, LeaseNotFound, ZetcdError
 from zetcd.messages.kv import KeyValue
 
-#: How often a thread that waits for another thread's lock checks whether the lease is lost.
+#: How often a thread checks for lease loss while it is waiting for a lock held by another thread.
 _CHECK_SECONDS: Final = 0.2
 
 
 class _SecondClient:
-    """A separate connection that authenticates as the same user as the program's client."""
+    """A separate connection that uses the same credentials as the application's client."""
 
     def __init__(self, first: Client, timeout: float | None = None) -> None:
         self._first = first
@@ -39,7 +39,7 @@ class _SecondClient:
         self._client = Client(options=self._options, timeout=timeout)
 
     def current(self) -> Client:
-        """Return the client; it is replaced when the program has logged in again."""
+        """Return the secondary client, recreating it if the application has logged in again."""
         options = self._first._login_options
         if options is not self._options:
             old, self._client = self._client, Client(options=options, timeout=self._timeout)
@@ -52,7 +52,7 @@ class _SecondClient:
 
 
 class LeaseSession:
-    """A lease that is kept alive as long as this process lives and reaches the cluster."""
+    """A lease that is kept alive for as long as this process is running and can reach the cluster."""
 
     def __init__(
         self,
@@ -62,9 +62,10 @@ class LeaseSession:
         *,
         on_lost: Callable[[], None] | None = None,
     ) -> None:
-        """Grant a lease of ``ttl`` seconds (or take over ``lease_id``) and keep it alive.
+        """Grant a lease with a TTL of ``ttl`` seconds, or adopt the lease ``lease_id``, and keep it alive.
 
-        ``on_lost`` is called from the renewing thread, once, if the lease is lost without `close`.
+        ``on_lost`` is called once from the renewal thread if the lease is lost for any reason other than a call to
+        `close`.
         """
         self._client = client
         begun = time.monotonic()
@@ -74,7 +75,7 @@ class LeaseSession:
         else:
             grant = client.lease_grant(ttl)
             self.lease_id, self.ttl = grant.id, grant.ttl
-        #: An event that is set once the lease has expired. Its locks and leaderships are then lost.
+        #: Set when the lease expires. Any lock or leadership held through the lease is lost at that point.
         self.lost = threading.Event()
         self._on_lost = on_lost
         self._clock = client._lease_clocks[self.lease_id] = LeaseClock(begun + self.ttl)
@@ -95,11 +96,11 @@ class LeaseSession:
 
     @property
     def is_lost(self) -> bool:
-        """Whether the session was closed, or its lease may have expired."""
+        """Whether the session has been closed or its lease may have expired."""
         return self._clock.is_lost
 
     def close(self) -> None:
-        """Revoke the lease, which deletes its keys."""
+        """Revoke the lease, deleting all keys attached to it."""
         if self._is_closed or self._clock.owner.is_parent:
             return
         self._clock.give_up()
@@ -121,7 +122,7 @@ class LeaseSession:
             self._thread.join()
 
     def _renew(self) -> None:
-        # Never wait for a response beyond the lifetime of the lease.
+        # Keep the timeout short, so that a renewal request cannot outlast the lease.
         timeout = max(self.ttl * RENEW_SHARE, 0.1)
         with contextlib.closing(_SecondClient(self._client, timeout)) as second:
             pause = self.ttl * RENEW_SHARE
@@ -148,7 +149,7 @@ class LeaseSession:
             self._on_lost()
 
     def _end(self, claim: Claim[threading.Lock]) -> None:
-        """End an attempt to acquire a name. Any key that it leaves behind is deleted in the background."""
+        """Finish a lock or election attempt. Any leftover key is deleted in the background."""
         self._claims.end(claim)
         if claim.needs_clean_up and self._cleaner is None:
             name = f"zetcd-clean-up-{self.lease_id:x}"
@@ -172,10 +173,10 @@ class LeaseSession:
 
 
 class _Contender(Holding[threading.Lock]):
-    """The base class of locks and elections, which acquires and releases one name."""
+    """Base class that implements acquiring and releasing for both locks and elections."""
 
     def __init__(self, session: LeaseSession, name: bytes | str) -> None:
-        """Contend for ``name`` with the lease of ``session``."""
+        """Create a contender for the lock or election called ``name``, using the lease from ``session``."""
         super().__init__(Contender(as_bytes("name", name), session.lease_id), session._clock)
         self._session = session
 
@@ -203,18 +204,18 @@ class _Contender(Holding[threading.Lock]):
         return True
 
     def _take_claim(self, deadline: float, *, waits: bool) -> Claim[threading.Lock] | None:
-        """Wait for other threads and for clean-ups, and return the claim with its mutex held.
+        """Wait until no other thread or cleanup is using the claim, then return it with its mutex held.
 
-        Without ``waits``, return None if another attempt has the claim.
+        If ``waits`` is false and the claim is held by another acquisition attempt, return None.
         """
         claim, thread = self._session._claims.begin(self._name), threading.current_thread()
         is_taken = False
         try:
             while waits or claim.thread is None:
                 if claim.thread is thread:
-                    # This thread already has the claim, so waiting for it would deadlock.
+                    # This thread already holds the claim, so waiting for it would deadlock.
                     raise InvalidArgument(
-                        f"this lease holds {self._name!r} already; release that lock first"
+                        f"this lease already holds {self._name!r}; release that lock first"
                     )
                 left = max(deadline - time.monotonic(), 0)
                 if is_taken := claim.mutex.acquire(timeout=min(left, _CHECK_SECONDS)):
@@ -223,9 +224,9 @@ class _Contender(Holding[threading.Lock]):
                 self._clock.check()
                 if not left:
                     raise DeadlineExceeded(
-                        "the key of the last attempt is still being deleted"
+                        "the key from the previous attempt is still being deleted"
                         if claim.thread is None
-                        else "another thread holds the name or is waiting for it"
+                        else "another thread already holds or is waiting for this lock or leadership"
                     )
             return None
         finally:
@@ -249,7 +250,8 @@ class _Contender(Holding[threading.Lock]):
         if claim is not None:
             self._leave(claim)
         elif own is not None and not self._clock.is_gone:
-            # Retry a failed release. This is safe, because no later attempt has the same create revision.
+            # Retry a release that failed earlier. This is safe because any later acquisition has a different create
+            # revision.
             self._session._client.run(recipe.release(own))
         if self._own is own:
             self._own = None
@@ -259,13 +261,13 @@ class Lock(_Contender):
     """A named distributed lock, which can be used as a context manager."""
 
     def acquire(self, timeout: float | None = None) -> None:
-        """Acquire the lock, waiting at most ``timeout`` seconds for its current owner.
+        """Acquire the lock, waiting up to ``timeout`` seconds for the current owner to release it.
 
-        Each request to the cluster has the client's own timeout.
+        Individual requests to the cluster use the client's default timeout.
 
         Raises:
-            DeadlineExceeded: the lock did not become free in time.
-            InvalidArgument: this thread holds the name through another object with the same lease.
+            DeadlineExceeded: the lock did not become available in time.
+            InvalidArgument: this thread already holds the lock through another object that uses the same lease.
             SessionExpired: the lease expired while waiting.
         """
         self._acquire(b"", timeout, waits=True)
@@ -275,7 +277,10 @@ class Lock(_Contender):
         return self._acquire(b"", None, waits=False)
 
     def release(self) -> None:
-        """Release the lock. If this fails, the lock counts as released, and its key is deleted in the background."""
+        """Release the lock.
+
+        If the request fails, the lock is still considered released, and its key is deleted in the background.
+        """
         self._release()
 
     def __enter__(self) -> Self:
@@ -287,20 +292,20 @@ class Lock(_Contender):
 
 
 class Election(_Contender):
-    """A leader election among the candidates that campaign under the same name."""
+    """A leader election. All candidates that use the same election name compete with each other."""
 
     def campaign(self, value: bytes | str, timeout: float | None = None) -> None:
         """Wait until this candidate is elected, and publish ``value`` to observers.
 
         Raises:
             DeadlineExceeded: this candidate was not elected in time.
-            InvalidArgument: this thread holds the name through another object with the same lease.
+            InvalidArgument: this thread is already the leader through another object that uses the same lease.
             SessionExpired: the lease expired while waiting.
         """
         self._acquire(as_bytes("value", value), timeout, waits=True)
 
     def proclaim(self, value: bytes | str) -> None:
-        """Change the leader's published value without a new election.
+        """Update the leader's published value without holding a new election.
 
         Raises:
             ElectionNotLeader: this candidate is not the leader.
@@ -323,12 +328,12 @@ class Election(_Contender):
         return self._session._client.run(recipe.find_leader(self._name))
 
     def observe(self) -> Iterator[KeyValue]:
-        """Yield the leader's key now, and again whenever the leader or its value changes."""
+        """Yield the current leader's key, and yield again whenever the leader or its value changes."""
         return observe(self._session._client, self._name)
 
 
 def observe(client: Client, name: bytes | str) -> Iterator[KeyValue]:
-    """Yield the leader's key and its changes without joining the election."""
+    """Yield the leader's key initially and on every change, without joining the election."""
     for step in client.observe(recipe.observe(as_bytes("name", name))):
         yield step.kv
 

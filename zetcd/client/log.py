@@ -1,4 +1,7 @@
-"""The client's standard-library logger, ``zetcd.client``. It is silent until the program adds a handler."""
+"""Provides the client's standard library logger, ``zetcd.client``.
+
+Nothing is logged until the application adds a handler.
+"""
 
 from __future__ import annotations
 
@@ -11,7 +14,7 @@ if TYPE_CHECKING:
 
 @cache
 def logger() -> Logger:
-    """Return the logger ``zetcd.client``."""
+    """Return the ``zetcd.client`` logger."""
     import logging  # noqa: PLC0415 - a command without trouble need not load it
 
     found = logging.getLogger("zetcd.client")

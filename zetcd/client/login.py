@@ -1,4 +1,4 @@
-"""A session's credentials, and the errors that logging in again can fix."""
+"""Stores a session's credentials and determines which errors can be fixed by logging in again."""
 
 from __future__ import annotations
 
@@ -16,35 +16,40 @@ from zetcd.errors import (
 )
 from zetcd.messages.auth import AuthenticateRequest
 
-#: Errors that mean that the request had no effect, and may succeed after a new login.
+#: Errors indicating that the request had no effect and may succeed after the client logs in again.
 _FIXED_BY_LOGIN: Final = (InvalidAuthToken, AuthOldRevision, UserEmpty)
-#: Errors that mean that no login is needed: authentication is off, or the member is too old to support it.
+#: Errors indicating that no login is required, because authentication is disabled or the member is too old to support
+#: it.
 _NEEDLESS: Final = (AuthNotEnabled, UnknownMessage, NotImplementedYet)
-#: The maximum number of logins that one request may trigger.
+#: The maximum number of login attempts that a single request can trigger.
 _LOGINS_MAX: Final = 3
 
 
 class Login:
-    """The credentials of one session."""
+    """The credentials that a session logs in with."""
 
     __slots__ = ("password", "request_id", "token", "unanswered_at", "user")
 
     def __init__(self, user: str, password: str, token: str) -> None:
-        """Store the configured credentials, each of which may be empty."""
+        """Store the configured credentials, any of which may be empty."""
         self.user = user
         self.password = password
         self.token = token
-        #: The request id of the newest login. Earlier requests were sent with an older token.
+        #: The id of the most recent login request. Requests with lower ids were sent with an older token.
         self.request_id = 0
-        #: The last endpoint that was reached but did not complete a login. It is reset to "" when a login completes.
+        #: The most recent endpoint that was reachable but did not complete the login. Reset to "" once a login
+        #: completes.
         self.unanswered_at = ""
 
     def incomplete(self, last_error: ZetcdError | None) -> NotConnected:
-        """Return the error of a call that expired while it waited for the log-in."""
+        """Return the error to report when a call times out while waiting for the login to complete."""
         is_refusal = last_error is not None and not isinstance(last_error, NotConnected)
         error = NotConnected(
-            f"{self.unanswered_at} was reached, but a log-in needs a quorum: "
-            "zetcdctl status shows whether there is one" + (f"; {last_error}" if is_refusal else "")
+            (
+                f"{self.unanswered_at} is reachable, but logging in requires a quorum: run zetcdctl status to check "
+                "whether the cluster has one"
+            )
+            + (f"; {last_error}" if is_refusal else "")
         )
         error.text = "zetcd: the log-in did not complete"
         return error
@@ -54,18 +59,18 @@ class Login:
         return AuthenticateRequest(self.user, self.password)
 
     def should_retry(self, error: ZetcdError, attempts: int) -> bool:
-        """Return whether to log in again, given ``error`` and the number of earlier ``attempts``."""
+        """Return whether to log in again after ``error``, given the number of ``attempts`` made so far."""
         if not self.user or not isinstance(error, _FIXED_BY_LOGIN) or attempts >= _LOGINS_MAX:
             return False
-        # If the session has a token, UserEmpty refers to the user name in the request.
+        # If the session already has a token, UserEmpty means that the user name in the request itself is empty.
         return not (isinstance(error, UserEmpty) and self.token)
 
     def is_void(self, error: ZetcdError, attempts: int) -> bool:
-        """Return whether to discard the token, because it keeps being rejected and there is no password to renew it."""
+        """Return whether to give up on a token that keeps being rejected and cannot be renewed without a password."""
         is_given = bool(self.token) and not self.user
         return is_given and isinstance(error, AuthOldRevision) and attempts >= _LOGINS_MAX
 
 
 def is_needless(error: ZetcdError) -> bool:
-    """Return whether a refused login means that no authentication is required."""
+    """Return whether a login error indicates that authentication is not required."""
     return isinstance(error, _NEEDLESS)

@@ -1,4 +1,4 @@
-"""The options of a client: endpoints, timeouts and limits."""
+"""Defines the client's options, including endpoints, timeouts and limits."""
 
 from __future__ import annotations
 
@@ -12,16 +12,16 @@ from zetcd.client.curve import CurveOptions
 from zetcd.client.web import WEB_SCHEMES, TlsOptions, parse_web_address
 from zetcd.errors import InvalidArgument
 
-#: Where `zetcd` listens for clients of the native protocol if nothing else is configured.
+#: The default address on which `zetcd` listens for native protocol clients.
 DEFAULT_ENDPOINT: Final = "tcp://127.0.0.1:2382"
 DEFAULT_PORT: Final = 2382
 
-#: A lease is renewed when this share of its TTL has passed.
+#: A lease is renewed once this fraction of its TTL has elapsed.
 RENEW_SHARE: Final = 1 / 3
-#: Pause before a renewal that failed is tried again, in seconds.
+#: The delay before retrying a failed lease renewal, in seconds.
 RENEW_RETRY_SECONDS: Final = 0.5
 
-#: Every client must accept frames of this size (docs/protocol.md, 9).
+#: Every client must accept frames up to this size (see docs/protocol.md, section 9).
 _FRAME_BYTES_MIN: Final = 4 << 20
 
 _HOST_AND_PORT: Final = re.compile(
@@ -31,43 +31,46 @@ _HOST_AND_PORT: Final = re.compile(
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class ClientOptions:
-    """The settings of a client. All durations are in seconds."""
+    """Client settings. All durations are in seconds."""
 
-    #: The endpoints to try in turn: ``tcp://host:port``, or ``http://`` and ``https://`` for the etcd API.
+    #: The endpoints to try, in order. Use ``tcp://host:port`` for the native protocol, and ``http://`` or ``https://``
+    #: URLs for the etcd API.
     endpoints: tuple[str, ...] = (DEFAULT_ENDPOINT,)
-    #: The default timeout of a call, including retries and failover.
+    #: The default timeout for a call, including retries and failover.
     timeout: float = 5.0
-    #: How long one endpoint has to answer HELLO before the next one is tried.
+    #: How long to wait for an endpoint to respond to HELLO before trying the next one.
     connect_timeout: float = 2.0
-    #: Pause after every endpoint has failed once; doubles with each further round, plus jitter.
+    #: The delay before reconnecting once every endpoint has failed. The delay doubles after each round of failures, and
+    #: jitter is added.
     reconnect_pause: float = 0.05
-    #: Longest pause between two rounds.
+    #: The maximum delay between rounds of connection attempts.
     reconnect_pause_max: float = 1.0
-    #: Pause before a request that was refused is sent again; doubles, plus jitter.
+    #: The delay before retrying a rejected request. The delay doubles with each attempt, and jitter is added.
     retry_pause: float = 0.01
-    #: Longest pause between two attempts of one request.
+    #: The maximum delay between retries of a request.
     retry_pause_max: float = 0.5
-    #: The idle time after which the client pings. The interval in the server's WELCOME replaces it.
+    #: How long the connection can be idle before the client sends a ping. The interval in the server's WELCOME message
+    #: overrides this value.
     ping_interval: float = 2.0
-    #: The client's name in the server's log.
+    #: The name that identifies this client in the server's log.
     client: str = "zetcd-python"
-    #: The token of an earlier login; empty if there is none.
+    #: The token from an earlier login, or "" if there is none.
     token: str = field(default="", repr=False)
-    #: The user to log in as, initially and whenever the token expires. If it is empty, the client does not log in.
+    #: The user to log in as, both initially and whenever the token expires. If empty, the client does not log in.
     user: str = ""
     password: str = field(default="", repr=False)
     #: The TLS settings for ``https://`` endpoints.
     tls: TlsOptions = field(default_factory=TlsOptions)
-    #: The keys for ``tcp://`` endpoints. Without keys, connections are unencrypted.
+    #: The encryption keys for ``tcp://`` endpoints. Without keys, connections are unencrypted.
     curve: CurveOptions = field(default_factory=CurveOptions)
-    #: The size limit of a frame from a ``tcp://`` endpoint. A larger frame ends the connection. Large ranges are
-    #: split into many frames.
+    #: The maximum frame size accepted from a ``tcp://`` endpoint. The connection is closed if a larger frame arrives.
+    #: Large range responses are split across multiple frames.
     frame_bytes_max: int = 1 << 30
 
     def __post_init__(self) -> None:
-        """Refuse options with which no call could ever succeed."""
+        """Reject options that would make every call fail."""
         if not self.endpoints:
-            raise InvalidArgument(field="endpoints", value=self.endpoints, limit="not empty")
+            raise InvalidArgument(field="endpoints", value=self.endpoints, limit="non-empty")
         for name in ("timeout", "connect_timeout"):
             value = getattr(self, name)
             if not as_seconds(value, 0.0, name) > 0:
@@ -76,10 +79,12 @@ class ClientOptions:
             if (value := getattr(self, name)) and not isinstance(value, str):
                 raise wrong_type(name, value, "str")
         if not _FRAME_BYTES_MIN <= self.frame_bytes_max < 1 << 63:
-            limit = f"at least {_FRAME_BYTES_MIN} and below 2**63"
+            limit = f"at least {_FRAME_BYTES_MIN} and less than 2**63"
             raise InvalidArgument(field="frame_bytes_max", value=self.frame_bytes_max, limit=limit)
         if len({is_web(each) for each in self.endpoints}) > 1:
-            limit = "all of the native protocol (tcp://) or all of the etcd API (http://, https://)"
+            limit = (
+                "either all native protocol URLs (tcp://) or all etcd API URLs (http://, https://)"
+            )
             raise InvalidArgument(field="endpoints", value=",".join(self.endpoints), limit=limit)
 
 
@@ -89,7 +94,7 @@ def is_web(endpoint: str) -> bool:
 
 
 def parse_endpoint(text: str) -> str:
-    """Return ``text`` as a complete URL; the scheme and the port may be missing.
+    """Convert ``text`` to a complete URL, adding the default scheme and port if they are missing.
 
     >>> parse_endpoint("db1:2392"), parse_endpoint("tcp://[::1]"), parse_endpoint("ipc:///run/x")
     ('tcp://db1:2392', 'tcp://[::1]:2382', 'ipc:///run/x')
@@ -109,12 +114,14 @@ def parse_endpoint(text: str) -> str:
         raise InvalidArgument(field="endpoint", value=text, limit=limit)
     port = int(match["port"] or DEFAULT_PORT)
     if not 0 < port < 65_536:
-        raise InvalidArgument(field="endpoint", value=text, limit="a port in 1..65535")
+        raise InvalidArgument(
+            field="endpoint", value=text, limit="an address with a port between 1 and 65535"
+        )
     return f"tcp://{match['host']}:{port}"
 
 
 def parse_endpoints(endpoints: str | Iterable[str]) -> tuple[str, ...]:
-    """Parse a list or a comma-separated string of endpoints, keeping their order and dropping duplicates."""
+    """Parse a list or comma-separated string of endpoints, preserving order and removing duplicates."""
     texts = endpoints.split(",") if isinstance(endpoints, str) else endpoints
     found = {parse_endpoint(text): None for text in texts if text.strip()}
     if not found:
@@ -139,7 +146,10 @@ def merged(
     timeout: float | None,
     **login: str,
 ) -> ClientOptions:
-    """Return the options, overridden by the other arguments; ``login`` holds user, password and token."""
+    """Return ``options`` with the other arguments applied as overrides.
+
+    ``login`` contains the user, password and token.
+    """
     options = replace(options or ClientOptions(), **{k: v for k, v in login.items() if v})  # type: ignore[arg-type]
     endpoints = _texts(endpoints)
     if endpoints:

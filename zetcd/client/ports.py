@@ -1,6 +1,6 @@
-"""Identifies the service on a port that does not speak the expected protocol.
+"""Identifies which service is listening on a port that does not speak the expected protocol.
 
-A member has three ports that are easily confused: the etcd API port, the native port and the peer port.
+Each member listens on three ports that are easy to mix up: the etcd API port, the native port and the peer port.
 """
 
 from __future__ import annotations
@@ -13,19 +13,20 @@ from collections.abc import Callable, Sequence
 from enum import Enum
 from typing import Final, NamedTuple
 
-ENCRYPTED: Final = "it is encrypted: name a file with the members' public keys (cacert)"
-CLEAR: Final = (
-    "it is unencrypted, and keys were given (cacert): leave them out if you trust the network"
+ENCRYPTED: Final = (
+    "the endpoint requires encryption: specify a file containing the members' public keys (cacert)"
 )
+CLEAR: Final = "the endpoint is unencrypted, but keys were specified (cacert): omit them if you trust the network"
 
 #: The timeout for establishing a connection.
 _PATIENCE_SECONDS: Final = 1.0
-#: The total time allowed for probing an endpoint that is reachable. Probes usually finish much sooner.
+#: The total time allowed for probing a reachable endpoint. Probes usually finish much sooner.
 _PROBE_SECONDS: Final = 3.0
-#: How long to wait for the answer to a probe, in addition to two round trips.
+#: How long to wait for a probe response, on top of the time needed for two round trips.
 _SILENCE_SECONDS: Final = 0.3
 _READ_BYTES: Final = 4096
-#: The start of a ZMTP 3.0 greeting (RFC 23). It is followed by the version, the mechanism and zero padding.
+#: The signature that starts a ZMTP 3.0 greeting (RFC 23). It is followed by the version, the security mechanism and
+#: zero padding.
 _ZMTP_SIGNATURE: Final = b"\xff" + bytes(8) + b"\x7f"
 _ZMTP_GREETING: Final = (_ZMTP_SIGNATURE + b"\x03\x00NULL").ljust(64, b"\0")
 _ZMTP_READY: Final = b"\x05READY"
@@ -36,7 +37,7 @@ _ZMTP_FILLER: Final = bytes(31)
 
 
 class Service(Enum):
-    """The kind of service that listens on a port."""
+    """The type of service listening on a port."""
 
     UNKNOWN = "unknown"
     ETCD = "etcd API"
@@ -46,24 +47,27 @@ class Service(Enum):
 
 
 class _Answer(NamedTuple):
-    """A server's answer to a probe."""
+    """A server's response to a probe."""
 
     data: bytes
-    #: Whether the server closed the connection, which shows that it speaks another protocol.
+    #: Whether the server closed the connection, which indicates that it speaks a different protocol.
     is_ended: bool
 
 
 class WrongPorts:
-    """Finds out, in the background, why connections to a native endpoint end before their handshake."""
+    """Diagnoses native endpoints whose connections close before the handshake completes.
+
+    The probes run in the background.
+    """
 
     def __init__(self) -> None:
-        #: The endpoints whose last connection was not refused, but did not complete its handshake either.
+        #: The endpoints where the latest connection attempt was not refused, but the handshake never completed.
         self._suspects: set[str] = set()
-        #: The probe result for each endpoint. It is empty if the probe found nothing or is still running.
+        #: The probe result for each endpoint, or "" if the probe found no problem or is still running.
         self._found: dict[str, str] = {}
 
     def connecting(self, endpoint: str) -> str:
-        """Record a new connection attempt. Return the endpoint's diagnosis, or "" if no problem is known."""
+        """Record a connection attempt, and describe any known problem with the endpoint. Return "" if there is none."""
         if self._found.get(endpoint):
             self._suspects.discard(endpoint)
             return self._found.pop(endpoint)
@@ -74,7 +78,7 @@ class WrongPorts:
         return ""
 
     def explained(self, endpoint: str) -> None:
-        """Record that the endpoint needs no probe, because it either speaks ZeroMQ or has no listener."""
+        """Record that an endpoint does not need probing, because it speaks ZeroMQ or nothing is listening on it."""
         self._suspects.discard(endpoint)
 
     def _probe(self, endpoint: str) -> None:
@@ -83,21 +87,24 @@ class WrongPorts:
 
 
 def service_at(host: str, port: int) -> Service:
-    """Identify the service at an address. This usually takes milliseconds, and at most a few seconds."""
+    """Identify the service listening at an address.
+
+    This usually takes milliseconds, and never more than a few seconds.
+    """
     try:
         return _service(_zmtp_answer(host, port), host, port)
     except OSError:
-        return Service.UNKNOWN  # Nobody is there.
+        return Service.UNKNOWN  # Nothing is listening.
 
 
 def _service(zmtp_answer: bytes, host: str, port: int) -> Service:
-    """Identify the service at an address, given its response to a ZeroMQ greeting.
+    """Identify the service at an address based on how it responded to a ZeroMQ greeting.
 
     Raises:
         OSError: the connection could not be established.
     """
     if zmtp_answer.startswith(_ZMTP_SIGNATURE[:1]):
-        # Only peer ports have a PULL socket. ZeroMQ names the socket type after its greeting.
+        # Only peer ports use a PULL socket. ZeroMQ sends the socket type after its greeting.
         return Service.PEERS if b"PULL" in zmtp_answer else Service.NATIVE
     question = f"GET /version HTTP/1.1\r\nHost: {host}\r\nConnection: close\r\n\r\n".encode()
     answer = _ask(host, port, question, b"\n").data
@@ -107,19 +114,19 @@ def _service(zmtp_answer: bytes, host: str, port: int) -> Service:
 
 
 def address_of(endpoint: str) -> tuple[str, int]:
-    """Return host and port of a native endpoint.
+    """Return the host and port of a native endpoint.
 
     Raises:
-        ValueError: the endpoint has no host and port.
+        ValueError: the endpoint does not contain a host and port.
     """
     host, _, port = endpoint.removeprefix("tcp://").rpartition(":")
     return host.strip("[]"), int(port)
 
 
 def is_encrypted(host: str, port: int) -> bool | None:
-    """Return whether a native port takes encrypted connections only.
+    """Return whether a native port accepts only encrypted connections.
 
-    The result is None if no greeting arrives, as from a proxy whose member is down.
+    Return None if no greeting is received, for example because the member behind a proxy is down.
 
     Raises:
         OSError: the connection could not be established.
@@ -132,13 +139,13 @@ def is_encrypted(host: str, port: int) -> bool | None:
 
 
 def misdirected(endpoints: Sequence[str], *, has_keys: bool = False) -> str:
-    """Return a diagnosis if no endpoint speaks the native protocol, or "" if no problem is known.
+    """Describe the problem if none of the endpoints speaks the native protocol. Return "" if no problem is detected.
 
-    Without this check, ZeroMQ would wait forever for an answer, and the call would time out.
+    Without this check, ZeroMQ would wait indefinitely for a response and the call would time out.
 
     Args:
-        endpoints: ``tcp://host:port``.
-        has_keys: the client wants to encrypt.
+        endpoints: the endpoints to check, in the form ``tcp://host:port``.
+        has_keys: whether the client is configured to use encryption.
     """
     found: list[str] = []
     is_reached = threading.Event()
@@ -154,7 +161,7 @@ def misdirected(endpoints: Sequence[str], *, has_keys: bool = False) -> str:
 
     prober = threading.Thread(target=probe, daemon=True)
     prober.start()
-    # Wait only briefly. If a name server or a host does not respond, the client will notice that itself.
+    # Wait only briefly, because the client detects an unresponsive DNS server or host on its own.
     prober.join(_PATIENCE_SECONDS / 2)
     if is_reached.is_set():
         prober.join(_PROBE_SECONDS * len(endpoints))
@@ -162,7 +169,7 @@ def misdirected(endpoints: Sequence[str], *, has_keys: bool = False) -> str:
 
 
 def _diagnosis(host: str, port: int, has_keys: bool, on_reached: Callable[[], object]) -> str:
-    """Return what is wrong with a native endpoint, or "" if no problem is known.
+    """Describe what is wrong with a native endpoint, or return "" if no problem is detected.
 
     Raises:
         OSError: the connection could not be established.
@@ -178,32 +185,30 @@ def _diagnosis(host: str, port: int, has_keys: bool, on_reached: Callable[[], ob
 
 
 def advice(scheme: str, host: str, port: int) -> str:
-    """Suggest a correction for an endpoint whose service does not match its scheme, or return ""."""
+    """Suggest a fix if an endpoint's scheme does not match the service on its port. Otherwise, return ""."""
     return _advice(scheme, host, port, service_at(host, port))
 
 
 def _advice(scheme: str, host: str, port: int, service: Service) -> str:
     shown = f"[{host}]:{port}" if ":" in host else f"{host}:{port}"
     if service is Service.PEERS:
-        return (
-            f"port {port} is for the other members, not for clients: "
-            f"use the member's client URL, such as http://{host}:2379"
-        )
+        return f"port {port} is a peer port, not a client port: use the member's client URL, such as http://{host}:2379"
     if service is Service.NATIVE and scheme != "tcp":
-        return f"port {port} speaks zetcd's native protocol: use tcp://{shown}"
+        return f"port {port} serves zetcd's native protocol: use tcp://{shown}"
     if service is Service.ETCD and scheme != "http":
-        return f"port {port} speaks the etcd API: use http://{shown}"
+        return f"port {port} serves the etcd API: use http://{shown}"
     if service is Service.ETCD_TLS and scheme != "https":
-        return f"port {port} speaks TLS: if it is for clients, use https://{shown}"
+        return f"port {port} requires TLS: if it is a client port, use https://{shown}"
     if service is Service.ETCD and _refuses_http2(host, port):
-        return f"port {port} speaks HTTP, but no gRPC: use the member's client URL"
+        return f"port {port} serves HTTP but not gRPC: use the member's client URL"
     return ""
 
 
 def _refuses_http2(host: str, port: int) -> bool:
-    """Return whether the server refuses HTTP/2 on a new connection.
+    """Return whether the server rejects HTTP/2 on a new connection.
 
-    An earlier refusal may have come from a load balancer that had no backend.
+    HTTP/2 support is checked again because an earlier rejection may have come from a load balancer with no available
+    backend.
     """
     from zetcd.api.http2.frames import PREFACE  # noqa: PLC0415 - native clients never need it
 
@@ -215,10 +220,10 @@ def _refuses_http2(host: str, port: int) -> bool:
 
 
 def _zmtp_answer(host: str, port: int, on_reached: Callable[[], object] = bool) -> bytes:
-    """Return the handshake bytes of a ZeroMQ server, or nothing if the server is of another kind.
+    """Return the handshake bytes sent by a ZeroMQ server, or empty bytes for any other kind of server.
 
-    A server that requires encryption closes the connection once it has read our greeting, and its own greeting may
-    then be lost. It keeps the connection open until it has read which mechanism we want.
+    A server that requires encryption closes the connection as soon as it has read our full greeting, so its own
+    greeting may be lost. The connection remains open as long as we have not sent our security mechanism.
 
     Raises:
         OSError: the connection could not be established.
@@ -232,7 +237,7 @@ def _zmtp_answer(host: str, port: int, on_reached: Callable[[], object] = bool) 
 def _ask(
     host: str, port: int, question: bytes, end: bytes, on_reached: Callable[[], object] = bool
 ) -> _Answer:
-    """Send a probe, and return the response up to ``end``, or as much of it as arrives.
+    """Send a probe and return the response, reading until ``end`` appears or no more data arrives.
 
     Raises:
         OSError: the connection could not be established.
@@ -258,7 +263,7 @@ def _ask(
 def _speaks_tls(host: str, port: int) -> bool:
     import ssl  # noqa: PLC0415 - costs a command 10 ms that rarely needs it
 
-    # The probe sends only a greeting, so the server's identity need not be verified.
+    # The probe only performs a handshake, so there is no need to verify the server's identity.
     context = ssl.SSLContext(ssl.PROTOCOL_TLS_CLIENT)
     context.check_hostname = False
     context.verify_mode = ssl.CERT_NONE

@@ -1,11 +1,12 @@
-"""The steps of the lock and election recipes, independent of how the client waits.
+"""Implements the lock and election recipes in a form that works for both blocking and async clients.
 
-A recipe is a generator: it yields a step, is sent the step's result (or thrown its error), and returns
-its outcome. `Client` and `AsyncClient` each drive the same generators, so there is one of each recipe.
+A recipe is a generator that yields steps and finally returns its outcome. The client executes each step, and then sends
+the result or throws the error into the generator. `Client` and `AsyncClient` drive the same generators, so each recipe
+is implemented only once.
 
-The recipes are etcd's: every contender owns the key ``name/<lease id in hex>``, attached to its lease,
-and the contender with the oldest key (by create revision) owns the name. A contender waits for the key before
-its own only, so that a release wakes one waiter, not all.
+The recipes are the same as etcd's. Each contender creates the key ``name/<lease id in hex>`` and attaches it to its
+lease. The contender whose key has the lowest create revision holds the lock or wins the election. Each contender
+watches only the key immediately ahead of its own, so a release wakes just one waiter.
 """
 
 from __future__ import annotations
@@ -42,24 +43,24 @@ from zetcd.messages.watch import WatchCreateRequest, WatchFilter, WatchResponse
 
 
 class OpenWatch(NamedTuple):
-    """A step that opens a watch, replacing any previous one. Its result is None."""
+    """A recipe step that opens a watch, replacing any previous one. The step returns None."""
 
     request: WatchCreateRequest
 
 
 class NextResponse(NamedTuple):
-    """A step that waits for the next response of the open watch."""
+    """A recipe step that waits for the next response from the current watch."""
 
-    #: The timeout, after which the step's result is None.
+    #: How long to wait for a response. If none arrives in time, the step's result is None.
     seconds: float = float("inf")
 
 
 class CloseWatch(NamedTuple):
-    """A step that closes the open watch. Its result is None."""
+    """A recipe step that closes the current watch. The step returns None."""
 
 
 class Emit(NamedTuple):
-    """A step that passes a leader's key to the observer. Its result is None."""
+    """A recipe step that delivers the leader's key to the observer. The step returns None."""
 
     kv: KeyValue
 
@@ -69,37 +70,38 @@ StepResult: TypeAlias = Response | WatchResponse | None
 
 
 class Ownership(NamedTuple):
-    """The ownership of a lock or an election."""
+    """Identifies the holder of a lock or the winner of an election."""
 
     #: The owner's key.
     key: bytes
-    #: The key's create revision. It increases with each owner, so storage can reject a former owner.
+    #: The key's create revision. It increases with each new owner, so a storage system can use it to reject requests
+    #: from former owners.
     fencing_token: Revision
 
 
 @dataclass(frozen=True, slots=True)
 class Contender:
-    """A client that wants to own a name."""
+    """A client that is competing for a lock or running in an election."""
 
     name: bytes
     lease_id: LeaseID
 
     @property
     def prefix(self) -> bytes:
-        """The prefix that the keys of all contenders share."""
+        """The key prefix shared by all contenders."""
         return self.name + b"/"
 
     @property
     def key(self) -> bytes:
-        """The key of this contender."""
+        """This contender's key."""
         return self.prefix + format(self.lease_id, "x").encode()
 
 
 def acquire(contender: Contender, value: bytes = b"") -> Generator[Step, StepResult, Ownership]:
-    """Join the queue, and wait until this contender owns the name.
+    """Join the queue, and wait until this contender acquires the lock or wins the election.
 
     Raises:
-        SessionExpired: the lease expired while waiting.
+        SessionExpired: the lease expired while the contender was waiting.
     """
     own, is_owner, found = yield from enqueue(contender, value)
     if found != value:
@@ -112,14 +114,16 @@ def acquire(contender: Contender, value: bytes = b"") -> Generator[Step, StepRes
 def wait_for_turn(
     contender: Contender, own: Ownership, check: Callable[[], None]
 ) -> Generator[Step, StepResult, None]:
-    """Wait until ``own`` is the oldest key. ``check`` is called periodically, and can abort the wait by raising.
+    """Wait until ``own`` is the oldest key in the queue.
+
+    ``check`` is called periodically and can abort the wait by raising an exception.
 
     Raises:
-        SessionExpired: the key is gone.
+        SessionExpired: the contender's key no longer exists.
     """
     yield from _wait_for_predecessors(contender, own.fencing_token, check)
     if (yield from find_own(contender)) != own.fencing_token:
-        raise SessionExpired("the lease expired while waiting")
+        raise SessionExpired("the lease expired while the client was waiting")
 
 
 def find_own(contender: Contender) -> Generator[Step, StepResult, Revision]:
@@ -129,7 +133,7 @@ def find_own(contender: Contender) -> Generator[Step, StepResult, Revision]:
 
 
 def try_acquire(contender: Contender) -> Generator[Step, StepResult, Ownership | None]:
-    """Acquire the name if it is free. Otherwise return None, and leave no key behind."""
+    """Acquire the lock if it is free. Otherwise, delete the contender's key and return None."""
     try:
         own, is_owner, _ = yield from enqueue(contender, b"")
     except UnknownOutcome:
@@ -143,20 +147,20 @@ def try_acquire(contender: Contender) -> Generator[Step, StepResult, Ownership |
 
 
 def release(own: Ownership) -> Generator[Step, StepResult, None]:
-    """Give the name up; does nothing if it was lost already."""
+    """Release the lock or give up leadership. Do nothing if it has already been lost."""
     is_own = create_revision(own.key) == own.fencing_token
     yield from _transact(Conditions((is_own,)).then(delete(own.key)).request())
 
 
 def abandon(contender: Contender) -> Generator[Step, StepResult, None]:
-    """Leave the queue."""
+    """Remove the contender from the queue."""
     yield CloseWatch()
     if revision := (yield from find_own(contender)):
         yield from release(Ownership(contender.key, revision))
 
 
 def proclaim(own: Ownership, value: bytes, lease_id: LeaseID) -> Generator[Step, StepResult, None]:
-    """Change the leader's published value without a new election.
+    """Update the leader's published value without holding a new election.
 
     Raises:
         ElectionNotLeader: this candidate is not the leader.
@@ -181,11 +185,11 @@ def find_leader(name: bytes) -> Generator[Step, StepResult, KeyValue]:
 
 
 def observe(name: bytes) -> Generator[Step, StepResult, None]:
-    """Emit the leader's key now and whenever the leader or its value changes, until cancelled."""
+    """Emit the leader's key immediately and whenever the leader or its value changes, until canceled."""
     prefix = name + b"/"
     shown: Revision = 0
     while True:
-        # After a compaction, the next read picks up the changes that the watch missed.
+        # If the watch fails because of a compaction, the next read picks up any changes that it missed.
         with contextlib.suppress(Compacted):
             found = yield from _read(_oldest(prefix))
             revision = found.header.revision
@@ -206,7 +210,7 @@ def observe(name: bytes) -> Generator[Step, StepResult, None]:
 def _first_put(
     prefix: bytes, revision: Revision
 ) -> Generator[Step, StepResult, tuple[KeyValue, Revision]]:
-    """Wait for the first put below a prefix that is empty at ``revision``."""
+    """Wait for the first put under a prefix that has no keys at ``revision``."""
     yield OpenWatch(
         watch_request(
             prefix,
@@ -225,7 +229,10 @@ def _first_put(
 
 
 def _emit_next(shown: Revision) -> Generator[Step, StepResult, tuple[Revision, bool]]:
-    """Emit the puts of the next response. Return the last emitted revision, and whether the key was deleted."""
+    """Emit the put events from the next watch response.
+
+    Return the last revision emitted and whether the key was deleted.
+    """
     response = yield NextResponse()
     assert isinstance(response, WatchResponse)
     for event in response.events:
@@ -239,9 +246,9 @@ def _emit_next(shown: Revision) -> Generator[Step, StepResult, tuple[Revision, b
 def enqueue(
     contender: Contender, value: bytes
 ) -> Generator[Step, StepResult, tuple[Ownership, bool, bytes]]:
-    """Create the contender's key unless it exists.
+    """Create the contender's key if it does not already exist.
 
-    Return the ownership, whether the key is the oldest in the queue, and the key's value.
+    Return a tuple of the key's `Ownership`, whether the key is first in the queue, and its value.
     """
     key, oldest = contender.key, _oldest(contender.prefix)
     create: tuple[RequestOp, ...] = (put(key, value, lease=contender.lease_id), oldest)
@@ -262,7 +269,7 @@ def enqueue(
 def _wait_for_predecessors(
     contender: Contender, revision: Revision, check: Callable[[], None]
 ) -> Generator[Step, StepResult, None]:
-    """Wait until all older keys are gone, watching only the newest of them at a time."""
+    """Wait until all older keys have been deleted, watching only the immediate predecessor at any time."""
     prefix = contender.prefix
     while True:
         found = yield from _read(
@@ -310,9 +317,9 @@ def _read(request: RangeRequest) -> Generator[Step, StepResult, RangeResponse]:
 
 
 def _transact(request: TxnRequest) -> Generator[Step, StepResult, TxnResponse]:
-    """Execute a recipe's transaction, and retry it if its outcome is unknown.
+    """Execute a recipe's transaction, retrying if the outcome is unknown.
 
-    Each transaction compares what it is about to change, so it is idempotent and safe to repeat.
+    Each transaction is guarded by a comparison on the key that it changes, so it is idempotent and safe to retry.
     """
     unknown: UnknownOutcome | None = None
     for _ in range(_ATTEMPTS):
@@ -322,8 +329,8 @@ def _transact(request: TxnRequest) -> Generator[Step, StepResult, TxnResponse]:
             unknown = error
         except ZetcdError as error:
             if unknown is not None and not isinstance(error, LeaseNotFound):
-                # This attempt had no effect, but an earlier one may have succeeded.
-                # LeaseNotFound is certain, because the key is deleted with its lease.
+                # This attempt had no effect, but an earlier one may have succeeded. Only LeaseNotFound is conclusive,
+                # because the key is deleted along with its lease.
                 raise unknown from error
             raise
         else:
@@ -333,9 +340,9 @@ def _transact(request: TxnRequest) -> Generator[Step, StepResult, TxnResponse]:
     raise unknown
 
 
-#: The number of attempts at a transaction before an unknown outcome is reported to the caller.
+#: How many times to attempt a transaction before reporting an unknown outcome to the caller.
 _ATTEMPTS: Final = 3
-#: How often a waiter checks whether it has lost its lease.
+#: How often a waiting contender checks whether it has lost its lease.
 _CHECK_SECONDS: Final = 0.5
 
 __all__ = [

@@ -1,4 +1,4 @@
-"""Decides when a session abandons its connection, and when and where it reconnects."""
+"""Decides when a session should drop its connection, and when and where it should reconnect."""
 
 from __future__ import annotations
 
@@ -8,22 +8,22 @@ from typing import Final
 from zetcd.client.connection import doubling_pause
 from zetcd.client.options import ClientOptions
 
-#: The number of consecutive refusals after which the client tries another member.
+#: The number of consecutive rejected requests after which the client tries another member.
 _UNAVAILABLE_MAX: Final = 3
-#: The minimum age of a connection before it is abandoned because of refusals.
+#: How long a connection must have been open before the client drops it because of rejected requests.
 _MOVE_INTERVAL_SECONDS: Final = 1.0
 
 
 class Reconnects:
-    """Cycles through the endpoints, with a growing delay after each failed round."""
+    """Cycles through the endpoints, backing off after each round of failed attempts."""
 
     def __init__(self, options: ClientOptions, rng: Random) -> None:
         self._options = options
         self._rng = rng
         self._position = 0
-        #: The number of connections that have ended since the last response.
+        #: The number of connections that have failed or closed since the last response was received.
         self.failures = 0
-        #: The endpoints that have refused this client permanently.
+        #: The endpoints that have permanently rejected this client.
         self.refusing: set[str] = set()
 
     @property
@@ -35,11 +35,11 @@ class Reconnects:
         self._position += moves
 
     def excuse(self) -> None:
-        """Skip the next pause, because the client itself is ending the connection."""
+        """Skip the next reconnect delay, because the client is closing the connection deliberately."""
         self.failures = -1
 
     def pause(self) -> float:
-        """Return the seconds to wait before the next connection."""
+        """Return the number of seconds to wait before reconnecting."""
         options = self._options
         rounds = self.failures // len(options.endpoints)
         if not rounds:
@@ -50,18 +50,18 @@ class Reconnects:
 
 
 class Liveness:
-    """Tracks whether the connected member is alive, and whether it is serving requests."""
+    """Tracks whether the connected member is alive and serving requests."""
 
     def __init__(self, ping_interval: float, dead_after: float = 0.0, now: float = 0.0) -> None:
         self.ping_interval = ping_interval
         self._dead_after = dead_after or 3 * ping_interval
         self._ready_at = now
-        #: The arrival times of the last frame of any kind, and of the last response.
+        #: When the most recent frame of any type was received, and when the most recent response was received.
         self.last_received = self.last_answer = now
         self.unavailable_count = 0
 
     def note_unavailable(self) -> bool:
-        """Count a refusal; return whether it is time to try another member."""
+        """Record a rejected request, and return whether the client should try another member."""
         self.unavailable_count += 1
         return self.unavailable_count >= _UNAVAILABLE_MAX
 
@@ -69,7 +69,7 @@ class Liveness:
         return now < self._ready_at + _MOVE_INTERVAL_SECONDS
 
     def may_have_expired(self, slept: float) -> bool:
-        """Return whether the server may have dropped a session that was silent for ``slept`` seconds."""
+        """Return whether the server may have dropped the session after ``slept`` seconds of inactivity."""
         return slept >= self._dead_after - self.ping_interval / 2
 
     def is_dead(self, now: float) -> bool:

@@ -1,4 +1,4 @@
-"""Builds the requests of the API, for both clients and transactions.
+"""Builds API requests for use by the clients and in transactions.
 
 If ``range_end`` is a string, `zetcd.client.arguments.checked` converts it to bytes when the request is sent.
 """
@@ -24,7 +24,7 @@ from zetcd.messages.kv import (
 from zetcd.messages.standby import SwitchRequest, SwitchResponse
 from zetcd.messages.watch import WatchCreateRequest, WatchFilter
 
-#: The request and response types of a client. A `SwitchRequest` needs an etcd API endpoint.
+#: The request and response types that a client supports. A `SwitchRequest` requires an etcd API endpoint.
 Request = UnaryRequest | AuthChange | AuthQuestion | SwitchRequest
 Response = UnaryResponse | AuthResponse | SwitchResponse
 
@@ -33,7 +33,7 @@ FROM_KEY: Final = b"\0"
 
 
 class RangeOptions(TypedDict, total=False):
-    """The fields of `RangeRequest` other than its key."""
+    """Options for a `RangeRequest`, covering the fields other than the key."""
 
     range_end: bytes | str
     limit: int
@@ -50,7 +50,7 @@ class RangeOptions(TypedDict, total=False):
 
 
 class PutOptions(TypedDict, total=False):
-    """The fields of `PutRequest` other than its key and value."""
+    """Options for a `PutRequest`, covering the fields other than the key and value."""
 
     lease: LeaseID
     prev_kv: bool
@@ -59,14 +59,14 @@ class PutOptions(TypedDict, total=False):
 
 
 class DeleteOptions(TypedDict, total=False):
-    """The fields of `DeleteRangeRequest` other than its key."""
+    """Options for a `DeleteRangeRequest`, covering the fields other than the key."""
 
     range_end: bytes | str
     prev_kv: bool
 
 
 class WatchOptions(TypedDict, total=False):
-    """The fields of `WatchCreateRequest` other than its key."""
+    """Options for a `WatchCreateRequest`, covering the fields other than the key."""
 
     range_end: bytes | str
     start_revision: Revision
@@ -78,7 +78,7 @@ class WatchOptions(TypedDict, total=False):
 
 
 def prefix_end(prefix: bytes | str) -> bytes:
-    r"""Return the ``range_end`` of all keys that begin with ``prefix``.
+    r"""Return the ``range_end`` that selects all keys starting with ``prefix``.
 
     >>> prefix_end(b"ab"), prefix_end(b"a\xff"), prefix_end(b"\xff"), prefix_end(b"")
     (b'ac', b'b', b'\x00', b'\x00')
@@ -88,15 +88,15 @@ def prefix_end(prefix: bytes | str) -> bytes:
 
 
 def prefix_range(prefix: bytes | str) -> tuple[bytes, bytes]:
-    r"""Return key and range_end of a prefix; an empty prefix matches all keys."""
+    r"""Return the key and range_end that select a prefix. An empty prefix matches all keys."""
     return as_bytes("prefix", prefix) or b"\0", prefix_end(prefix)
 
 
 def encoded(request: Message) -> bytes:
-    """Return the bytes of a request.
+    """Encode a request as bytes.
 
     Raises:
-        InvalidArgument: a field has a type or a value that no message can carry; nothing was sent.
+        InvalidArgument: a field has a type or value that cannot be encoded. Nothing was sent.
     """
     return checked(request)[1]
 
@@ -114,14 +114,14 @@ def put(key: bytes | str, value: bytes | str = b"", **options: Unpack[PutOptions
 def put_ttl(
     key: bytes | str, value: bytes | str, ttl: int, **options: Unpack[PutOptions]
 ) -> PutTTLRequest:
-    """Return a put request that creates its own lease. It cannot be part of a transaction.
+    """Return a put request that creates its own lease. This request cannot be used in a transaction.
 
     Raises:
-        InvalidArgument: the options name another lease.
+        InvalidArgument: the options also specify a lease.
     """
     for field in ("lease", "ignore_lease"):
         if options.get(field):
-            limit = "left out, because ttl creates its own lease"
+            limit = "omitted, because ttl creates its own lease"
             raise InvalidArgument(field=field, value=options.get(field), limit=limit)
     is_prev, is_kept = options.get("prev_kv", False), options.get("ignore_value", False)
     return PutTTLRequest(
@@ -135,5 +135,5 @@ def delete(key: bytes | str, **options: Unpack[DeleteOptions]) -> DeleteRangeReq
 
 
 def watch_request(key: bytes | str, **options: Unpack[WatchOptions]) -> WatchCreateRequest:
-    """Return a request that creates a watch. Its stream id is assigned when it is sent."""
+    """Return a request to create a watch. The stream id is assigned when the request is sent."""
     return WatchCreateRequest(0, as_bytes("key", key), **options)  # type: ignore[arg-type]

@@ -1,4 +1,4 @@
-"""Decodes a member's responses, and joins the parts of a large one."""
+"""Decodes responses from a member and reassembles large responses that were sent in parts."""
 
 from __future__ import annotations
 
@@ -18,12 +18,12 @@ decode_watch: Final = decoder_of(WatchResponse).decode
 decode_error: Final = decoder_of(ErrorBody).decode
 decode_welcome: Final = decoder_of(Welcome).decode
 decode_goaway: Final = decoder_of(GoAway).decode
-#: Invalid UTF-8 raises UnicodeDecodeError, which is a ValueError, like msgspec's own errors.
+#: Invalid UTF-8 raises UnicodeDecodeError. Like msgspec's own errors, this is a subclass of ValueError.
 DECODE_FAILURES: Final = (ValueError, *DECODE_ERRORS)
 
 
 def joined(parts: list[KeyValue], last: Response) -> Response:
-    """Join a response with the ``parts`` that the server sent before it."""
+    """Combine the final part of a response with the ``parts`` that the server sent earlier."""
     if not isinstance(last, RangeResponse):
         return last
     return RangeResponse(last.header, (*parts, *last.kvs), last.more, last.count)

@@ -1,12 +1,15 @@
-"""The client's state machine for the native protocol. It takes bytes and the time, and produces frames and results.
+"""Implements the client's state machine for the native protocol.
 
-`Client` and `AsyncClient` share this core. It never blocks, reads a clock or uses a socket. An adapter calls `submit`,
-`watch` and the like, and feeds `receive`, `lost` and `handle_timer`. After each call, it acts on these attributes:
+Its inputs are received bytes and the current time, and its outputs are frames and call results.
+
+`Client` and `AsyncClient` share this core, which never blocks, reads a clock or uses a socket. An adapter starts
+operations with methods such as `submit` and `watch`, and reports events through `receive`, `lost` and `handle_timer`.
+After each call, the adapter acts on the following attributes:
 
     connection   the endpoint to connect to, or None; a new connection number requires a new socket
-    outbox       frames to send on it, in order
-    completed    calls that have their answer
-    watches      its ``woken`` list has the watches that have something to read or have just opened
+    outbox       the frames to send on the connection, in order
+    completed    the calls that have completed
+    watches      ``watches.woken`` lists the watches that have data to read or have just opened
 
 States
     IDLE ──call──> CONNECTING ──WELCOME──> READY <──token──> LOGGING_IN
@@ -16,12 +19,13 @@ States
       └─nothing wanted─ PAUSED <─────────────┘   (no pause if another endpoint is still untried)
 
 Invariants
-    - Requests are sent only after WELCOME, so a connection that failed earlier has carried none.
-    - A request that is not repeatable is sent once, unless the server confirmed that it had no effect.
-    - If its outcome is unknown, a fence is pending before its caller gets the error (`zetcd.client.fence`).
-    - A session with a password logs in again when its token has expired.
-      It then resends the requests that were refused because of that token.
-    - ``wake_at`` is never later than the first moment at which `handle_timer` has something to do.
+    - Requests are sent only after WELCOME, so a connection that fails during the handshake cannot have delivered any.
+    - A request that is unsafe to repeat is sent only once, unless the server confirms that it had no effect.
+    - If the outcome of a write is unknown, a fence is requested before the caller receives the error (see
+      `zetcd.client.fence`).
+    - If the session has a password, it logs in again when its token expires, and then resends the requests that were
+      rejected because of the expired token.
+    - ``wake_at`` is never later than the next time that `handle_timer` has work to do.
 """
 
 from __future__ import annotations
@@ -85,7 +89,7 @@ from zetcd.messages.codec import encode
 from zetcd.messages.kv import RangeResponse
 from zetcd.messages.watch import WatchCreateRequest, WatchResponse
 
-# These are plain integers, because packing and comparing an IntEnum costs three times as much.
+# Use plain integers, because packing and comparing an IntEnum takes three times as long.
 _HELLO: Final = int(FrameType.HELLO)
 _REQ: Final = int(FrameType.REQ)
 _RES: Final = int(FrameType.RES)
@@ -94,19 +98,19 @@ _PING: Final = int(FrameType.PING)
 _PONG: Final = int(FrameType.PONG)
 _GOAWAY: Final = int(FrameType.GOAWAY)
 
-_NOT_FENCED: Final = "not sent: the cluster has not yet fenced an earlier write that got no answer"
+_NOT_FENCED: Final = "the request was not sent, because the cluster has not yet fenced an earlier write that received no response"
 _FAR: Final = float("inf")
 #: How often idle watches request a progress notification.
 _PROGRESS_SECONDS: Final = 4.0
-#: The largest value of a frame's deadline field.
+#: The largest value that fits in a frame's deadline field.
 _DEADLINE_MS_MAX: Final = 2**32 - 1
 
 
 class ClientSession:
-    """The protocol state machine of one client. The module docstring describes its states."""
+    """A client's protocol state machine. See the module docstring for a description of its states."""
 
     def __init__(self, options: ClientOptions, rng: Random) -> None:
-        """Create an idle session, which connects on the first call or watch."""
+        """Create an idle session that connects on the first call or watch."""
         self.options = options
         self._rng = rng
         self.state = SessionState.IDLE
@@ -115,29 +119,30 @@ class ClientSession:
         self.outbox: list[bytes] = []
         self.completed: list[Call] = []
         self.watches = SessionWatches(self.outbox, self._new_id)
-        #: Why the last connection failed or ended.
+        #: The error that caused the previous connection to fail or close.
         self.last_error: ZetcdError | None = None
         self._login = Login(options.user, options.password, options.token)
         self.fence = Fence()
-        #: The revision in this session's last response.
+        #: The revision reported in the latest response on this session.
         self._revision = 0
         self._progress_at = 0.0
-        #: The number of connections that were started.
+        #: The number of connection attempts made so far.
         self.connections_count = 0
         self._reconnects = Reconnects(options, rng)
         self._liveness = Liveness(options.ping_interval)
         self._last_id = 0
         self._inflight: dict[int, Call] = {}
-        #: The limit on requests in flight. It is 0 while the session waits for its writes before leaving a learner.
+        #: The maximum number of requests in flight. Set to 0 while the session is waiting for its writes to finish so
+        #: that it can disconnect from a learner.
         self._inflight_max = 1
-        #: The calls that wait for a connection or for room under the server's concurrency limit, oldest first.
+        #: The calls that are waiting for a connection or are held back by the server's concurrency limit, oldest first.
         self._waiting: deque[Call] = deque()
         self._retry_serial = 0
         self._retries: list[tuple[float, int, Call]] = []
         self._last_turn = 0.0
-        #: When the current state's timer is due.
+        #: The time at which the current state's timer fires.
         self._timer_at = _FAR
-        #: A lower bound on the deadlines of all calls.
+        #: A lower bound on the earliest deadline of any pending call.
         self._deadline_at = _FAR
         self._handlers: dict[int, Callable[[FrameHeader, memoryview, float], None]] = {
             FrameType.WELCOME: self._on_welcome,
@@ -150,7 +155,7 @@ class ClientSession:
         }
 
     def frames_owed(self) -> int:
-        """Return how many answers and watch responses the member may send without another request."""
+        """Return how many more responses the member can send without a new request, including watch responses."""
         return len(self._inflight) + WATCH_CREDIT_INITIAL[0] * len(self.watches.streams)
 
     def _new_id(self) -> int:
@@ -160,7 +165,7 @@ class ClientSession:
     # --- calls ------------------------------------------------------------------------------------
 
     def submit(self, call: Call, now: float) -> None:
-        """Send ``call`` now, or as soon as there is a session with room for it."""
+        """Send ``call`` immediately, or queue it until the session is ready and has capacity."""
         self._deadline_at = min(self._deadline_at, call.deadline)
         if self.state is SessionState.READY and len(self._inflight) < self._inflight_max:
             self._send(call, now)
@@ -171,7 +176,10 @@ class ClientSession:
             self._connect(now)
 
     def cancel(self, call: Call, now: float) -> None:
-        """Drop a call that nobody waits for. If it was sent, it may still take effect until it is fenced."""
+        """Cancel a call whose result is no longer needed.
+
+        A call that has already been sent may still take effect until it is fenced.
+        """
         if call.is_done:
             return
         call.is_done = True
@@ -192,11 +200,15 @@ class ClientSession:
         if len(call.body) > self.welcome.request_bytes_max:
             limit = self.welcome.request_bytes_max
             self._fail(
-                call, RequestTooLarge(f"{len(call.body)} bytes, at most {limit} are allowed")
+                call,
+                RequestTooLarge(f"the request is {len(call.body)} bytes, but the limit is {limit}"),
             )
             return
         if call.feature and call.feature not in self.welcome.features:
-            self._fail(call, NotCapable(f"the version of the member does not know {call.feature}"))
+            self._fail(
+                call,
+                NotCapable(f"the member is running a version that does not support {call.feature}"),
+            )
             return
         self._last_id = call.request_id = self._last_id + 1
         call.is_sent = True
@@ -211,7 +223,7 @@ class ClientSession:
         if self.state is not SessionState.READY:
             return
         if not self._inflight_max and not self._has_unanswered_write():
-            # Resend the refused calls first, in their original order.
+            # Resend the rejected calls first, in their original order.
             self._waiting = deque(sorted(self._waiting, key=lambda call: call.request_id or _FAR))
             self._end_connection(NotSupportedForLearner(), now)
         while self._waiting and len(self._inflight) < self._inflight_max:
@@ -238,7 +250,7 @@ class ClientSession:
     # --- fences -----------------------------------------------------------------------------------
 
     def _abandon(self, call: Call, now: float) -> bool:
-        """Record that a sent call will get no response; return whether it will be fenced."""
+        """Stop waiting for the response to a call that has been sent. Return whether the call will be fenced."""
         if call.is_repeatable or not self.fence.note(call):
             return False
         if self.fence.call is None:
@@ -246,7 +258,7 @@ class ClientSession:
         return True
 
     def _fail_or_await_fence(self, write: Call, error: ZetcdError, now: float) -> None:
-        """Fail a write whose outcome is unknown, unless its fence may reveal the outcome before the deadline."""
+        """Fail a write whose outcome is unknown, unless a fence might determine the outcome before the deadline."""
         if self._abandon(write, now) and write.is_traceable and self.fence.is_available:
             write.last_error = error
             self.fence.unresolved.append(write)
@@ -268,13 +280,13 @@ class ClientSession:
             self._fail(write, error)
 
     def _unsent(self) -> list[Call]:
-        """Return the calls that wait for a session, a fence, or their next attempt."""
+        """Return the calls that are waiting for a session, a fence or a retry."""
         return [*self.fence.held, *self._waiting, *(entry[2] for entry in self._retries)]
 
     # --- watches ----------------------------------------------------------------------------------
 
     def watch(self, request: WatchCreateRequest, now: float) -> WatchStream:
-        """Start a watch, which survives reconnects until it is closed or fails.
+        """Start a watch that remains active across reconnects until it is closed or fails.
 
         Raises:
             InvalidArgument: the request cannot be encoded.
@@ -289,10 +301,12 @@ class ClientSession:
         return stream
 
     def take(self, stream: WatchStream) -> WatchResponse | None:
-        """Return the next response of a watch, or None if there is none yet. Grant credit for it.
+        """Return a watch's next response and grant flow-control credit for it.
+
+        Return None if no response is available yet.
 
         Raises:
-            ZetcdError: the watch has ended.
+            ZetcdError: the watch has terminated.
         """
         response = stream.take()
         if stream.can_open and self.state is SessionState.READY:
@@ -300,10 +314,13 @@ class ClientSession:
         self.watches.grant(stream)
         return response
 
-    # --- frames of the server -----------------------------------------------------------------------
+    # --- frames from the server ---------------------------------------------------------------------
 
     def receive(self, frame: bytes, now: float) -> None:
-        """Handle one frame of the current connection. A protocol violation ends the connection."""
+        """Handle a frame received on the current connection.
+
+        Close the connection if the frame violates the protocol.
+        """
         if self.connection is None:
             return
         self._liveness.last_received = self._last_turn = now
@@ -314,11 +331,11 @@ class ClientSession:
                 self._on_response(header, body, now)
             else:
                 handler = self._handlers.get(header.type)
-                # Frame types of a later minor version are ignored.
+                # Ignore frame types that were introduced in a later minor version.
                 if handler is not None:
                     handler(header, body, now)
         except DECODE_FAILURES as error:
-            self._end_connection(BadFrame(f"from the server: {error}"), now)
+            self._end_connection(BadFrame(f"received from the server: {error}"), now)
 
     def _on_welcome(self, header: FrameHeader, body: memoryview, now: float) -> None:
         if self.state is not SessionState.CONNECTING:
@@ -331,14 +348,14 @@ class ClientSession:
         self._progress_at = now + _PROGRESS_SECONDS
         self.fence.welcomed(welcome)
         self._reconnects.refusing.clear()
-        # Over the etcd API, the transport has already logged in while it connected.
+        # With the etcd API, the transport has already logged in as part of connecting.
         if self._login.user and not self._login.token and not is_web(self._endpoint):
             self._log_in(now)
         else:
             self._serve(now)
 
     def _serve(self, now: float) -> None:
-        """Send the calls and watches that were waiting for the session."""
+        """Mark the session as ready, and send the queued calls and watch requests."""
         self.state = SessionState.READY
         self._login.unanswered_at = ""
         self._timer_at = now + self._liveness.ping_interval
@@ -352,11 +369,11 @@ class ClientSession:
         if call is None:
             if header.request_id == self._login.request_id:
                 self._on_token(decode_response(body), now)
-            return  # Canceled meanwhile.
+            return  # The call has since been canceled.
         try:
             result = decode_response(body)
         except DECODE_FAILURES:
-            # The call is put back, so that it is handled like all others when the connection ends.
+            # Put the call back so that it is handled with the other in-flight calls when the connection closes.
             self._inflight[header.request_id] = call
             raise
         if call.parts is not None:
@@ -394,7 +411,7 @@ class ClientSession:
             self._session_refused(error, now)
 
     def _refused(self, call: Call, error: ZetcdError, now: float) -> None:
-        """Retry a refused call if that is safe and time remains; otherwise fail it."""
+        """Retry a rejected call if it is safe to do so and there is enough time left. Otherwise, fail the call."""
         if self._login.should_retry(error, call.attempts):
             call.is_sent = False
             call.last_error = error
@@ -409,9 +426,7 @@ class ClientSession:
             self._inflight_max = 0
             return
         if isinstance(error, UnknownMessage):
-            error = NotCapable(
-                "the version of the member that was asked does not know this request"
-            )
+            error = NotCapable("the member is running a version that does not support this request")
         is_safe = error.retry is RetryClass.SAFE and error.code is not Code.UNAUTHENTICATED
         is_safe = is_safe and not self._login.is_void(error, call.attempts)
         is_repeatable = error.retry is RetryClass.AMBIGUOUS and call.is_repeatable
@@ -454,17 +469,17 @@ class ClientSession:
             self._move_on(error, now)
 
     def _session_refused(self, error: ZetcdError, now: float) -> None:
-        """Handle an error that shows that the server has refused or lost the session."""
+        """Handle an error indicating that the server has rejected or lost the session."""
         is_handshake = self.state is SessionState.CONNECTING
         if is_handshake and error.retry is RetryClass.NEVER and self.connection is not None:
             self._reconnects.refusing.add(self.connection.endpoint)
-        # A session that expired only because it was idle may reconnect to the same member.
+        # If the session expired only because it was idle, the client can reconnect to the same member.
         self._end_connection(error, now, moves=not isinstance(error, SessionExpired))
         if len(self._reconnects.refusing) >= len(self.options.endpoints):
             self._fail_everything(error)
 
     def _fail_everything(self, error: ZetcdError) -> None:
-        """Fail all calls at once, because every endpoint has refused this client permanently."""
+        """Fail all calls immediately, because every endpoint has permanently rejected this client."""
         self._login.unanswered_at = ""
         self._reconnects.refusing.clear()
         unsent = self._unsent()
@@ -472,7 +487,7 @@ class ClientSession:
         self._retries.clear()
         for call in unsent:
             if call is self.fence.call:
-                self._waiting.append(call)  # Keys and passwords may fit again later.
+                self._waiting.append(call)  # The credentials may be accepted later.
             elif not call.is_done:
                 self._fail(call, error)
         for stream in list(self.watches.wanted):
@@ -481,11 +496,11 @@ class ClientSession:
     def _on_watch(self, header: FrameHeader, body: memoryview, now: float) -> None:
         stream = self.watches.streams.get(header.request_id)
         if stream is None:
-            return  # Closed meanwhile.
+            return  # The watch has since been closed.
         response = decode_watch(body)
         self._reconnects.failures = 0
         if not stream.receive(response, len(body)):
-            reason = f"a watch response was lost before number {response.sequence}"
+            reason = f"a watch response was lost before sequence number {response.sequence}"
             self._end_connection(NotConnected(reason), now, moves=False)
             return
         if stream.error is not None and self._login.should_retry(stream.error, stream.refusals):
@@ -497,7 +512,10 @@ class ClientSession:
         self.outbox.append(pack_frame(_PONG, header.request_id))
 
     def _on_pong(self, header: FrameHeader, body: memoryview, now: float) -> None:
-        """Handle a PONG. Before WELCOME, it means that the etcd API was reached and the login is under way."""
+        """Handle a PONG frame.
+
+        A PONG that arrives before WELCOME means that the etcd API is reachable and the login is in progress.
+        """
         if self.state is SessionState.CONNECTING and self._login.user:
             self._login.unanswered_at = self._endpoint
 
@@ -510,12 +528,12 @@ class ClientSession:
     # --- logging in ---------------------------------------------------------------------------------
 
     def adopt(self, user: str, password: str, token: str) -> None:
-        """Use the credentials of ``user``, who has just logged in, for all later requests."""
+        """Use the credentials of the newly logged-in ``user`` for all subsequent requests."""
         self._login.user, self._login.password, self._login.token = user, password, token
         self._login.request_id = self._last_id
 
     def _log_in(self, now: float) -> None:
-        """Ask for a token; nothing else is sent until there is one."""
+        """Request a token, and hold back all other requests until it arrives."""
         self.state = SessionState.LOGGING_IN
         self._login.unanswered_at = self._endpoint
         self._last_id = self._login.request_id = self._last_id + 1
@@ -524,7 +542,7 @@ class ClientSession:
         self._timer_at = now + seconds
 
     def _log_in_after(self, request_id: int, now: float) -> None:
-        """Log in because this request was refused, unless the session has logged in since it was sent."""
+        """Log in after a request is rejected, unless a login has already occurred since the request was sent."""
         if self.state is SessionState.READY and request_id > self._login.request_id:
             self._log_in(now)
 
@@ -560,18 +578,20 @@ class ClientSession:
         self._timer_at = now + self.options.connect_timeout
 
     def lost(self, number: int, reason: str, now: float) -> None:
-        """Record that the socket of connection ``number`` was disconnected."""
+        """Record that the socket for connection ``number`` has disconnected."""
         if self.connection is not None and self.connection.number == number:
             self._end_connection(NotConnected(f"{self.connection.endpoint}: {reason}"), now)
 
     def interrupted(self, now: float) -> None:
-        """Reconnect after an exception, which may have lost frames or the pending fence request."""
+        """Reconnect after an exception, since frames or the pending fence request may have been lost."""
         if self.fence.call is not None:
             self.fence.call.is_done = True
             self._ask_fence(now)
         self._deadline_at = now
         self._reconnects.excuse()
-        self._end_connection(NotConnected("an exception interrupted the client"), now, moves=False)
+        self._end_connection(
+            NotConnected("the client was interrupted by an exception"), now, moves=False
+        )
 
     def _end_connection(
         self,
@@ -582,7 +602,7 @@ class ClientSession:
         moves: bool = True,
         first_unread_id: int = 0,
     ) -> None:
-        """Drop the connection, and move to the next endpoint if any call or watch is pending."""
+        """Drop the connection, and try the next endpoint if any calls or watches are pending."""
         logger().info("connection ended: %s", error)
         self.last_error = error
         self.connection = None
@@ -612,23 +632,26 @@ class ClientSession:
             self._connect(now)
 
     def _move_on(self, error: ZetcdError, now: float) -> None:
-        """Switch to another member if this one is not serving, unless that would leave a write's outcome unknown."""
+        """Switch to another member if the current one is not serving requests.
+
+        Stay connected if switching would leave the outcome of a write unknown.
+        """
         if len(self.options.endpoints) < 2 or self._liveness.is_young(now):
             return
         if self.state is SessionState.READY and not self._has_unanswered_write():
             self._end_connection(NotConnected(f"{self._endpoint}: {error}"), now)
 
     def _should_leave_learner(self, error: ZetcdError) -> bool:
-        """Return whether the error came from a learner, and there is another endpoint to try."""
+        """Return whether the error came from a learner and there is another endpoint to try."""
         return isinstance(error, NotSupportedForLearner) and len(self.options.endpoints) > 1
 
     def _has_unanswered_write(self) -> bool:
         return not all(call.is_repeatable for call in self._inflight.values())
 
     def close(self) -> list[object]:
-        """End the session, and return the waiters of unfinished calls and watches.
+        """Close the session, and return the waiters for all unfinished calls and watches.
 
-        Only ``outbox`` may be used afterwards.
+        Once the session is closed, only ``outbox`` may be used.
         """
         if self.state is SessionState.READY:
             self.outbox.append(pack_frame(_GOAWAY, 0))
@@ -638,29 +661,29 @@ class ClientSession:
         waiters = [call.waiter for call in calls if not call.is_done]
         return waiters + [stream.waiter for stream in self.watches.wanted]
 
-    # --- time ---------------------------------------------------------------------------------------
+    # --- timers -------------------------------------------------------------------------------------
 
     @property
     def wake_at(self) -> float:
-        """The latest time at which `handle_timer` must be called, in monotonic seconds."""
+        """The monotonic time, in seconds, by which `handle_timer` must be called."""
         wake_at = min(self._timer_at, self._deadline_at)
         return min(wake_at, self._retries[0][0]) if self._retries else wake_at
 
     def wake(self, now: float) -> None:
-        """Check whether the session may have expired while the adapter was not running.
+        """Check whether the session may have expired while the client was inactive.
 
-        The server drops a session that is silent for too long. The client should not discover this by sending a
-        write, whose outcome would then be unknown.
+        The server drops sessions that are inactive for too long. The client must detect this before it sends a write,
+        because the outcome of that write would otherwise be unknown.
         """
         slept = now - self._last_turn
         self._last_turn = now
         if self.state is SessionState.READY and self._liveness.may_have_expired(slept):
-            error = NotConnected("no answer since the client was last used")
+            error = NotConnected("no response since the client was last used")
             self._reconnects.excuse()
             self._end_connection(error, now, moves=False)
 
     def handle_timer(self, now: float) -> None:
-        """Handle the deadlines, retries, pings and failovers that are due."""
+        """Process any deadlines, retries, pings and failovers that are due."""
         self._last_turn = now
         if now >= self._deadline_at:
             self._expire(now)
@@ -675,7 +698,7 @@ class ClientSession:
         elif self.state in (SessionState.CONNECTING, SessionState.LOGGING_IN):
             is_new = self.state is SessionState.CONNECTING
             seconds = self.options.connect_timeout if is_new else self.options.timeout
-            reason = f"{self._endpoint}: no answer within {seconds:g} s"
+            reason = f"{self._endpoint}: no response within {seconds:g} s"
             self._end_connection(NotConnected(reason), now)
         elif self.state is SessionState.PAUSED:
             self._connect(now)
@@ -688,7 +711,9 @@ class ClientSession:
             self._progress_at = now + _PROGRESS_SECONDS
             self.watches.ask_idle()
         if self._liveness.is_dead(now):
-            reason = f"{self._endpoint}: silent for {now - self._liveness.last_received:.1f} s"
+            reason = (
+                f"{self._endpoint}: unresponsive for {now - self._liveness.last_received:.1f} s"
+            )
             self._end_connection(NotConnected(reason), now)
             return
         if self._liveness.needs_ping(now):
@@ -696,7 +721,7 @@ class ClientSession:
         self._timer_at = self._liveness.next_check(now)
 
     def _expire(self, now: float) -> None:
-        """Fail every call whose deadline has passed. This is rare, because most calls are answered in time."""
+        """Fail every call whose deadline has passed. This is rarely needed, because most calls complete in time."""
         self._deadline_at = _FAR
         needs_move: ZetcdError | None = None
         for call in (*self._inflight.values(), *self.fence.unresolved, *self._unsent()):
@@ -721,19 +746,19 @@ class ClientSession:
         self._send_waiting(now)
 
     def _obstacle(self) -> ZetcdError | None:
-        """Return why no request can be sent now, or None if requests can be sent."""
+        """Return an error explaining why requests cannot currently be sent, or None if they can."""
         if self.state is SessionState.READY:
             return None if self.fence.call is None else NotConnected(_NOT_FENCED)
         if self._login.unanswered_at:
             return self._login.incomplete(self.last_error)
-        return self.last_error or NotConnected(f"{self._endpoint}: no answer yet")
+        return self.last_error or NotConnected(f"{self._endpoint}: no response yet")
 
     @property
     def _endpoint(self) -> str:
         return self.connection.endpoint if self.connection is not None else "no endpoint"
 
     def check(self) -> None:
-        """Assert the invariants."""
+        """Assert that the session's invariants hold."""
         for request_id, call in self._inflight.items():
             assert call.request_id == request_id
             assert call.is_sent

@@ -1,6 +1,6 @@
-"""Tracks a session's watches across connections, assigns their streams, and builds their frames.
+"""Tracks a session's watches across reconnects, assigns their stream ids, and builds their frames.
 
-The session reports when a connection is ready or lost, and decides how to handle refusals.
+The session is responsible for reporting when a connection is ready or lost, and for handling rejected watches.
 """
 
 from __future__ import annotations
@@ -19,32 +19,38 @@ _CREDIT: Final = int(FrameType.CREDIT)
 
 
 class SessionWatches:
-    """The active watches. Invariant: every watch in ``streams`` is also in ``wanted``."""
+    """A session's active watches. Every watch in ``streams`` is also in ``wanted``."""
 
     def __init__(self, outbox: list[bytes], new_id: Callable[[], int]) -> None:
-        """Start without watches; frames go to the session's ``outbox``, and ids come from ``new_id``."""
+        """Create an empty set of watches.
+
+        Frames are appended to the session's ``outbox``, and ``new_id`` allocates stream ids.
+        """
         self._outbox = outbox
         self._new_id = new_id
         #: All active watches, oldest first.
         self.wanted: dict[WatchStream, None] = {}
-        #: The watches that are open on this connection, by stream id.
+        #: The watches that are open on the current connection, keyed by stream id.
         self.streams: dict[int, WatchStream] = {}
-        #: The watches that have something to read or have just opened. The adapter removes them from this list.
+        #: The watches that have data to read or have just opened. The adapter removes them from this list.
         self.woken: list[WatchStream] = []
 
     def open(self, stream: WatchStream, welcome: Welcome | None) -> None:
-        """Open a watch's stream on the connection whose WELCOME message is ``welcome``."""
+        """Open a watch stream on the current connection. ``welcome`` is that connection's WELCOME message."""
         assert welcome is not None
         if stream.request.need_leader and NEED_LEADER not in welcome.features:
-            # This member would ignore ``need_leader``, so the watch would not report a lost leader.
-            self.fail(stream, NotCapable("the version of the member does not know need_leader"))
+            # This member would ignore ``need_leader``, so the watch would fail to report the loss of the leader.
+            self.fail(
+                stream,
+                NotCapable("the member is running a version that does not support need_leader"),
+            )
             return
         request = stream.open(self._new_id())
         self.streams[stream.stream_id] = stream
         self._outbox.append(pack_frame(_WATCH, stream.stream_id, encode(request)))
 
     def received(self, stream: WatchStream, response: WatchResponse) -> None:
-        """Update the session's state after ``stream`` has accepted a response."""
+        """Update the session state after a response has been delivered to ``stream``."""
         if stream.error is not None:
             self._end(stream)
         elif stream.is_progress_wanted and stream.is_created:
@@ -61,7 +67,7 @@ class SessionWatches:
             self._outbox.append(pack_frame(_CREDIT, stream.stream_id, encode(credit)))
 
     def request_progress(self, stream: WatchStream) -> None:
-        """Ask for a progress notification; the server ignores it while the watch is catching up."""
+        """Request a progress notification. The server ignores the request while the watch is catching up."""
         if stream.stream_id and stream.is_created:
             stream.progress_asked_count += 1
             self._ask_progress(stream)
@@ -79,7 +85,7 @@ class SessionWatches:
         self._outbox.append(pack_frame(_WATCH, stream.stream_id, body))
 
     def close(self, stream: WatchStream) -> None:
-        """End a watch. Its unread responses can still be read."""
+        """Close a watch. Responses that have already been received can still be read."""
         stream.is_closed = True
         self._end(stream)
 
@@ -91,13 +97,13 @@ class SessionWatches:
         stream.suspend(stream.last_error)
 
     def fail(self, stream: WatchStream, error: ZetcdError) -> None:
-        """Fail an unopened watch with ``error``."""
+        """Fail a watch that is not currently open, reporting ``error`` to its reader."""
         stream.error = error
         self.wanted.pop(stream, None)
         self.woken.append(stream)
 
     def suspend(self, error: ZetcdError) -> None:
-        """Suspend all watches until the next connection, because the current one has ended."""
+        """Suspend all watches after a disconnect, until the session reconnects."""
         self.streams.clear()
         for stream in self.wanted:
             stream.suspend(error)

@@ -1,4 +1,4 @@
-"""Assembles a snapshot from its parts, for both clients."""
+"""Reassembles a snapshot from its parts. Shared by the synchronous and asyncio clients."""
 
 from __future__ import annotations
 
@@ -14,10 +14,10 @@ _DIGEST_BYTES: Final = 32
 def saving(
     write: Callable[[bytes], object],
 ) -> Generator[SnapshotReadRequest, SnapshotReadResponse, str]:
-    """Yield the requests for a snapshot, consume their responses, and return the snapshot's version.
+    """Yield the requests that download a snapshot, process the responses, and return the snapshot's version.
 
     Raises:
-        CorruptSnapshot: the snapshot was damaged in transit.
+        CorruptSnapshot: the snapshot was corrupted in transit.
     """
     import hashlib  # noqa: PLC0415 - loads OpenSSL, which few commands need
 
@@ -34,5 +34,5 @@ def saving(
         if offset >= part.total_bytes:
             break
     if digest.digest() != tail:
-        raise CorruptSnapshot("the snapshot arrived damaged: its digest is wrong")
+        raise CorruptSnapshot("the snapshot was corrupted in transit: its digest does not match")
     return part.version

@@ -1,9 +1,9 @@
-"""The native transport: a DEALER socket to one endpoint, and a monitor that reports disconnects.
+"""Implements the native transport, using a DEALER socket for the endpoint and a monitor for disconnects.
 
 Invariants
-    - ZeroMQ never reconnects by itself, because each connection is a new session that the core must begin.
-    - ZeroMQ is given addresses, never names: see `EndpointNames`.
-    - No function in this module blocks.
+    - ZeroMQ never reconnects automatically, because every connection is a new session that the core must initiate.
+    - Host names are always resolved to addresses before they are passed to ZeroMQ. See `EndpointNames`.
+    - All functions in this module are non-blocking.
 """
 
 from __future__ import annotations
@@ -30,20 +30,23 @@ from zetcd.messages.codec import encode
 
 Pollable: TypeAlias = "zmq.Socket[bytes] | sockets.socket | NameLookups"
 
-#: The limit on frames read in one turn, so that timers and the application are not starved.
+#: The maximum number of frames to read per event loop iteration, so that timers and the application are not starved.
 RECEIVE_FRAMES_MAX: Final = 2_000
-#: Queue space for frames beyond the expected responses, such as pings, parts of ranges and late responses.
+#: Extra queue capacity for frames other than the expected responses, such as pings, partial range results and late
+#: responses.
 _SPARE_FRAMES: Final = 4_096
-#: The number of frames that may be read before the queue limit must be updated.
+#: The number of frames that can be read between updates to the receive queue limit.
 LIMIT_STEP: Final = 4_096
-#: The maximum number of frames on one connection. The queue limit counts all of them, and must fit in 31 bits.
+#: The maximum number of frames that can be received on one connection. The queue limit includes every frame received so
+#: far and must fit in 31 bits.
 CONNECTION_FRAMES_MAX: Final = 2_000_000_000
-#: The cap on outstanding frames that are added to the queue limit, so that the limit cannot overflow.
+#: The maximum number of outstanding frames that can be added to the queue limit. This prevents the limit from
+#: overflowing.
 _OWED_FRAMES_MAX: Final = 100_000_000
-#: How long a closing socket may take to send its last frame.
+#: How long to wait for the final frame to be sent when closing a socket.
 _LINGER_MS: Final = 50
-#: A reconnect interval so long that ZeroMQ never reconnects. The value -1 would make ZeroMQ drop unread frames, such as
-#: GOAWAY, when the connection ends.
+#: A reconnect interval so long that ZeroMQ effectively never reconnects. Using -1 instead would make ZeroMQ discard
+#: unread frames, such as GOAWAY, when the connection closes.
 _NEVER_MS: Final = 2**29
 
 _NOBLOCK: Final = int(zmq.NOBLOCK)
@@ -53,8 +56,8 @@ _LOST_EVENTS: Final = {
     int(zmq.EVENT_DISCONNECTED): "the connection was lost",
     int(zmq.EVENT_CLOSED): "the connection was refused",
     int(zmq.EVENT_HANDSHAKE_FAILED_NO_DETAIL): "the handshake failed",
-    int(zmq.EVENT_HANDSHAKE_FAILED_PROTOCOL): "it does not speak ZeroMQ",
-    int(zmq.EVENT_HANDSHAKE_FAILED_AUTH): "it refused our identity",
+    int(zmq.EVENT_HANDSHAKE_FAILED_PROTOCOL): "the endpoint is not a ZeroMQ server",
+    int(zmq.EVENT_HANDSHAKE_FAILED_AUTH): "the server rejected this client's identity",
 }
 _SHAKEN: Final = int(zmq.EVENT_HANDSHAKE_SUCCEEDED)
 _MONITORED: Final = sum(_LOST_EVENTS) + _SHAKEN
@@ -62,16 +65,17 @@ _EVENT: Final = struct.Struct("=Hi")
 
 
 def has_name(endpoint: str) -> bool:
-    """Return whether an endpoint, as parsed by `zetcd.client.options`, has a host name to resolve."""
+    """Return whether an endpoint parsed by `zetcd.client.options` contains a host name that must be resolved."""
     scheme, _, rest = endpoint.partition("://")
     return scheme == "tcp" and not is_address(rest.rpartition(":")[0].strip("[]"))
 
 
 class EndpointNames:
-    """Resolves the host names of endpoints, and chooses an address for each connection attempt.
+    """Resolves endpoint host names and chooses an address for each connection attempt.
 
-    ZeroMQ would resolve names in the thread that serves all connections, and use only the first address. Here each
-    attempt resolves the name again. A cached address is used meanwhile, unless it has just failed.
+    ZeroMQ's own resolver runs in the thread that serves all connections, and uses only the first address it finds. This
+    class starts a new lookup for each attempt. While the lookup is running, it uses a cached address unless that
+    address has just failed.
     """
 
     def __init__(self, lookups: NameLookups | None = None) -> None:
@@ -79,13 +83,13 @@ class EndpointNames:
         self._host = ""
         self._port = ""
         self._is_waiting = False
-        #: The number of a name's addresses that have failed since the last success.
+        #: For each host name, the number of addresses that have failed since the last successful connection.
         self._failures: dict[str, int] = {}
-        #: Why the lookup failed; empty if it succeeded or is still running.
+        #: The reason the lookup failed, or "" if it succeeded or is still running.
         self.error = ""
 
     def begin(self, endpoint: str) -> str:
-        """Return the address to connect to, or "" while the name is being resolved (see `found`)."""
+        """Return the address to connect to, or "" if the host name is still being resolved (see `found`)."""
         was_in_vain = self._is_waiting
         self._is_waiting, self.error = False, ""
         self._host = ""
@@ -99,11 +103,11 @@ class EndpointNames:
         return ""
 
     def found(self) -> str:
-        """Return the address to connect to once the lookup started by `begin` has succeeded, or else ""."""
+        """Return the address to connect to if the lookup started by `begin` has succeeded, and "" otherwise."""
         for answer in self.lookups.answers():
             if self._is_waiting and answer.name == self._host:
                 if not answer.addresses and self._host not in self.lookups.known:
-                    self.error = f"cannot find {self._host}: {answer.error}"
+                    self.error = f"cannot resolve {self._host}: {answer.error}"
                     return ""
                 self._is_waiting = False
                 return self._next()
@@ -112,32 +116,33 @@ class EndpointNames:
     def _next(self) -> str:
         addresses = self.lookups.known[self._host]
         failures = self._failures.get(self._host, 0)
-        # The attempt counts as a failure until it succeeds.
+        # Count the attempt as a failure until it is known to have succeeded.
         self._failures[self._host] = failures + 1
         return f"tcp://{in_url(addresses[failures % len(addresses)])}:{self._port}"
 
     def works(self) -> None:
-        """Record that a member was reached at the current address."""
+        """Record that the client successfully reached a member at the current address."""
         failures = self._failures.pop(self._host, 0)
         if failures > 1:
-            # Try the working address first from now on.
+            # Move the working address to the front, so that it is tried first from now on.
             addresses = self.lookups.known[self._host]
             turn = (failures - 1) % len(addresses)
             self.lookups.known[self._host] = addresses[turn:] + addresses[:turn]
 
 
 class Link(Protocol):
-    """The interface of a client's connection, for either protocol."""
+    """The connection interface implemented by the native and etcd API transports."""
 
-    #: Number of the connection, or 0 if there is none.
+    #: The current connection number, or 0 if there is no connection.
     number: int
-    #: The options of the next connection.
+    #: The options to use for the next connection.
     options: ClientOptions
-    #: Whether each send must be followed by a read, because it may consume the edge-triggered input notification.
+    #: Whether every send must be followed by a read, because sending can consume the edge-triggered notification that
+    #: input is available.
     is_edge_triggered: bool
 
     def for_child(self, options: ClientOptions, frames_owed: Callable[[], int]) -> Link:
-        """Return a new transport for a forked child, without touching the connection of this one."""
+        """Return a new transport for use in a forked child, leaving this transport's connection untouched."""
 
     @property
     def sockets(self) -> tuple[Pollable, ...]:
@@ -147,23 +152,23 @@ class Link(Protocol):
         """Start connecting to ``endpoint``, replacing any previous connection."""
 
     def send(self, frames: list[bytes]) -> None:
-        """Send frames, in order."""
+        """Send the frames in order."""
 
     def receive(self) -> list[bytes]:
-        """Return the frames that have arrived."""
+        """Return any frames that have been received."""
 
     def loss(self) -> str:
-        """Return why the connection has ended, or "" if it has not."""
+        """Return the reason for the disconnect, or "" if the connection has not been lost."""
 
     def shut(self) -> None:
-        """End the connection, if there is one."""
+        """Close the current connection, if any."""
 
     def close(self) -> None:
-        """Close the transport, and release its resources."""
+        """Close the transport and release its resources."""
 
 
 def transport_for(options: ClientOptions, frames_owed: Callable[[], int]) -> Link:
-    """Return the transport that matches the endpoints' scheme."""
+    """Return the appropriate transport for the URL scheme of the endpoints."""
     if not is_web(options.endpoints[0]):
         return Transport(options, frames_owed)
     from zetcd.client.grpc.transport import GrpcTransport  # noqa: PLC0415 - costs time to load
@@ -172,10 +177,10 @@ def transport_for(options: ClientOptions, frames_owed: Callable[[], int]) -> Lin
 
 
 def close_when_collected(client: object, link: Link, session: ClientSession) -> None:
-    """Close ``link`` with a `ResourceWarning` if ``client`` is garbage-collected before it was closed.
+    """Close ``link`` and emit a `ResourceWarning` if ``client`` is garbage-collected without being closed.
 
-    The link is kept alive until then. Otherwise the collector would terminate its context before closing its
-    sockets, and hang.
+    The finalizer holds a reference to the link. Without it, the garbage collector would terminate the link's ZeroMQ
+    context before closing the sockets, and would hang.
     """
     name, owner = type(client).__name__, Owner()
 
@@ -192,17 +197,20 @@ def close_when_collected(client: object, link: Link, session: ClientSession) -> 
 
 
 def not_connected(detail: str) -> bytes:
-    """Return the frame that tells a session never to try this endpoint again, and why."""
+    """Return an error frame that tells the session not to retry this endpoint, with ``detail`` as the reason."""
     error = NotConnected
     body = ErrorBody(error.number, error.code, error.text, RetryClass.NEVER, detail)
     return pack_frame(FrameType.ERR, 0, encode(body))
 
 
 def queue_limit(read: int, owed: int) -> int:
-    """Return the receive queue limit (RCVHWM) for the next `LIMIT_STEP` frames; see docs/protocol.md, 2.3.
+    """Return the receive queue limit (RCVHWM) to use for the next `LIMIT_STEP` frames.
 
-    libzmq can abort when it resumes a connection whose queue was full. It resumes when half of the limit has been read,
-    so the limit is chosen to keep that point outside the next `LIMIT_STEP` frames.
+    See docs/protocol.md, section 2.3.
+
+    libzmq can abort when it resumes reading from a connection whose queue was full. It resumes once the number of
+    frames read reaches half the limit, so the limit is chosen to ensure that this does not happen within the next
+    `LIMIT_STEP` frames.
     """
     end = read + LIMIT_STEP
     limit = end + _SPARE_FRAMES + min(owed, _OWED_FRAMES_MAX)
@@ -214,39 +222,39 @@ def _has_input(socket: zmq.Socket[bytes]) -> bool:
 
 
 class Transport:
-    """The sockets of at most one connection."""
+    """Manages the ZeroMQ sockets for one connection at a time."""
 
     is_edge_triggered = True
 
     def __init__(self, options: ClientOptions, frames_owed: Callable[[], int]) -> None:
-        """Start without a socket. ``frames_owed`` returns the number of frames that the session expects.
+        """Create an unconnected transport. ``frames_owed`` returns the number of frames that the session is expecting.
 
         Raises:
-            InvalidArgument: a file of keys cannot be used.
+            InvalidArgument: a key file is unreadable or invalid.
         """
         self.options = options
         self._keyring = Keyring(options.curve)
         self._frame_bytes_max = options.frame_bytes_max
         self._frames_owed = frames_owed
         self._endpoint = ""
-        #: Why this endpoint should not be tried again. It is kept until it has been reported to the session.
+        #: The reason this endpoint should not be retried. Cleared once it has been reported to the session.
         self._verdict = ""
         self._context: zmq.Context[zmq.Socket[bytes]] = zmq.Context()
         self._socket: zmq.Socket[bytes] | None = None
         self._monitor: zmq.Socket[bytes] | None = None
-        #: Number of the connection the socket is for, or 0 if there is no socket.
+        #: The socket's connection number, or 0 if there is no socket.
         self.number = 0
         self._failure = ""
-        #: The resolver, which is created for the first endpoint with a host name.
+        #: The name resolver. It is created the first time an endpoint contains a host name.
         self._names: EndpointNames | None = None
-        #: The frames to send once the address is known; None if it is known already.
+        #: The frames to send once the host name has been resolved, or None if the address is already known.
         self._held: list[bytes] | None = None
         self._is_proven = True
         self._wrong_ports = WrongPorts()
         self._frames_read = 0
         #: The peak number of outstanding frames on this connection.
         self._owed_peak = 0
-        #: The number of frames that had been read when the queue limit was last set.
+        #: The total number of frames read as of the last queue limit update.
         self._moved_at = 0
 
     def for_child(self, options: ClientOptions, frames_owed: Callable[[], int]) -> Transport:
@@ -256,8 +264,8 @@ class Transport:
         """Start connecting to ``endpoint``, replacing any previous connection."""
         self.shut()
         socket = self._context.socket(zmq.DEALER)
-        # Do not limit the send queue, because unsent frames would have to be buffered elsewhere. The server's limit
-        # on requests in flight bounds it.
+        # Leave the send queue unlimited, because unsent frames would otherwise have to be buffered elsewhere. The queue
+        # is bounded by the server's limit on in-flight requests.
         socket.setsockopt(zmq.SNDHWM, 0)
         self._frames_read = self._owed_peak = 0
         self._move_limit(socket)
@@ -303,11 +311,12 @@ class Transport:
         try:
             self._socket.connect(endpoint)
         except zmq.ZMQError as error:
-            # Like any other failure, this is reported when the adapter checks for a lost connection.
+            # Store the error, so that it is reported like any other failure when the client next checks for a lost
+            # connection.
             self._failure = f"cannot connect: {error.strerror}"
 
     def _take_address(self, names: EndpointNames) -> None:
-        """Connect once the name has been looked up."""
+        """Connect if the host name lookup has completed."""
         found = names.found()
         if found and self._held is not None:
             held, self._held = self._held, None
@@ -318,7 +327,10 @@ class Transport:
 
     @property
     def sockets(self) -> tuple[Pollable, ...]:
-        """The sockets to poll: first for frames, then for connection events and name lookups."""
+        """The sockets to poll.
+
+        The first delivers frames, and the others deliver connection events and name lookup results.
+        """
         if self._socket is None or self._monitor is None:
             return ()
         if self._names is None:
@@ -326,7 +338,7 @@ class Transport:
         return (self._socket, self._monitor, self._names.lookups)
 
     def send(self, frames: list[bytes]) -> None:
-        """Send frames in order. They are lost if the connection has just ended."""
+        """Send the frames in order. They are discarded if the connection has just been lost."""
         if self._socket is None:
             return
         if self._held is not None:
@@ -341,11 +353,11 @@ class Transport:
             for frame in frames:
                 send(frame, _NOBLOCK)
         except zmq.Again:
-            # An unlimited queue is never full, so the connection is gone. `loss` will report that.
+            # An unlimited queue cannot be full, so the connection must have been lost. `loss` will report this.
             return
 
     def receive(self) -> list[bytes]:
-        """Return the frames that have arrived, at most `RECEIVE_FRAMES_MAX`."""
+        """Return the frames that have arrived, up to a maximum of `RECEIVE_FRAMES_MAX`."""
         frames: list[bytes] = []
         if self._socket is None:
             return frames
@@ -353,7 +365,7 @@ class Transport:
             self._move_limit(self._socket)
         receive = self._socket.recv
         try:
-            # Checking for input is cheaper than catching zmq.Again, but not worth doing for every frame of a batch.
+            # Checking for input is cheaper than catching zmq.Again, but is not worth doing for every frame in a batch.
             while len(frames) < RECEIVE_FRAMES_MAX and (
                 len(frames) > 1 or _has_input(self._socket)
             ):
@@ -372,7 +384,7 @@ class Transport:
         return frames
 
     def loss(self) -> str:
-        """Return why the connection has ended, or "" if it has not."""
+        """Return the reason for the disconnect, or "" if the connection has not been lost."""
         if self._names is not None:
             self._take_address(self._names)
         if self._failure:
@@ -387,10 +399,10 @@ class Transport:
         if kind == _SHAKEN:
             return self.loss()
         self._verdict = self._keyring.verdict(self._endpoint, kind, value)
-        return "" if self._verdict else _LOST_EVENTS.get(kind, "the connection ended")
+        return "" if self._verdict else _LOST_EVENTS.get(kind, "the connection was closed")
 
     def shut(self, linger_ms: int = 0) -> None:
-        """Close the sockets, if there are any."""
+        """Close any open sockets."""
         if self._socket is not None and self._monitor is not None:
             self._socket.disable_monitor()
             self._monitor.close(0)
@@ -399,7 +411,7 @@ class Transport:
             self.number = 0
 
     def close(self) -> None:
-        """Close the transport, allowing a moment for the last frame to be sent."""
+        """Close the transport, waiting briefly for the final frame to be sent."""
         self.shut(_LINGER_MS)
         if self._names is not None:
             self._names.lookups.close()

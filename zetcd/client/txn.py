@@ -1,4 +1,4 @@
-"""Builds transactions from conditions and two lists of operations.
+"""Builds transactions from conditions and the operations to run on success or failure.
 
 >>> from zetcd.client.requests import get, put
 >>> txn = Conditions((value(b"k") == b"v", version(b"k") > 0)).then(put(b"k", b"w"))
@@ -16,7 +16,7 @@ from zetcd.messages.kv import Compare, CompareResult, CompareTarget, RequestOp, 
 
 
 class Target:
-    """A property of a key. Comparing it with a value creates a condition (`Compare`)."""
+    """A key attribute that can be compared with a value to create a transaction condition (`Compare`)."""
 
     __slots__ = ("_key", "_range_end", "_target")
     __hash__ = None  # type: ignore[assignment]
@@ -24,7 +24,7 @@ class Target:
     def __init__(
         self, target: CompareTarget, key: bytes | str, range_end: bytes | str = b""
     ) -> None:
-        """Select ``target`` of a key, or of every key of a range."""
+        """Select the ``target`` property of a single key, or of every key in a range."""
         self._target = target
         self._key = as_bytes("key", key)
         self._range_end = as_bytes("range_end", range_end)
@@ -48,13 +48,13 @@ class Target:
 
     def __ge__(self, operand: object) -> NoReturn:
         raise TypeError(
-            "conditions have only ==, !=, < and >: write version(key) > 4 instead of >= 5"
+            "conditions support only ==, !=, < and >: for example, use version(key) > 4 instead of version(key) >= 5"
         )
 
     __le__ = __ge__
 
     def __bool__(self) -> NoReturn:
-        raise TypeError("a condition needs a comparison, as in when(version(key) > 0)")
+        raise TypeError("a condition must be a comparison, such as when(version(key) > 0)")
 
 
 def value(key: bytes | str, range_end: bytes | str = b"") -> Target:
@@ -63,51 +63,57 @@ def value(key: bytes | str, range_end: bytes | str = b"") -> Target:
 
 
 def version(key: bytes | str, range_end: bytes | str = b"") -> Target:
-    """Select a key's version for comparison: its number of puts, or 0 if it does not exist."""
+    """Select a key's version for comparison.
+
+    The version is the number of puts since the key was created, or 0 if the key does not exist.
+    """
     return Target(CompareTarget.VERSION, key, range_end)
 
 
 def create_revision(key: bytes | str, range_end: bytes | str = b"") -> Target:
-    """Select a key's create revision for comparison. It is 0 if the key does not exist."""
+    """Select a key's create revision for comparison. The revision is 0 if the key does not exist."""
     return Target(CompareTarget.CREATE, key, range_end)
 
 
 def mod_revision(key: bytes | str, range_end: bytes | str = b"") -> Target:
-    """Select the revision of a key's last put for comparison. It is 0 if the key does not exist."""
+    """Select a key's mod revision for comparison.
+
+    This is the revision of the latest put, or 0 if the key does not exist.
+    """
     return Target(CompareTarget.MOD, key, range_end)
 
 
 def lease(key: bytes | str, range_end: bytes | str = b"") -> Target:
-    """Select a key's lease id for comparison. It is 0 if the key has no lease."""
+    """Select a key's lease id for comparison. The id is 0 if the key has no lease."""
     return Target(CompareTarget.LEASE, key, range_end)
 
 
 class Conditions:
-    """A transaction builder, whose calls can be chained."""
+    """A transaction builder that supports method chaining."""
 
     __slots__ = ("_compare", "_failure", "_success")
 
     def __init__(self, conditions: tuple[Compare, ...] = ()) -> None:
-        """Start with these conditions; without any, the transaction always succeeds."""
+        """Create a builder with the given conditions. A transaction with no conditions always succeeds."""
         self._compare = conditions
         self._success: tuple[RequestOp, ...] = ()
         self._failure: tuple[RequestOp, ...] = ()
 
     def when(self, *conditions: Compare) -> Self:
-        """Add conditions; all must hold."""
+        """Add conditions, all of which must be true for the transaction to succeed."""
         self._compare += conditions
         return self
 
     def then(self, *operations: RequestOp) -> Self:
-        """Add operations to run if all conditions hold."""
+        """Add operations to run if all conditions are true."""
         self._success += operations
         return self
 
     def otherwise(self, *operations: RequestOp) -> Self:
-        """Add operations to run if any condition fails."""
+        """Add operations to run if any condition is false."""
         self._failure += operations
         return self
 
     def request(self) -> TxnRequest:
-        """Return the transaction as a request, which can also be nested in another transaction."""
+        """Build the transaction request. The result can also be nested in another transaction."""
         return TxnRequest(self._compare, self._success, self._failure)

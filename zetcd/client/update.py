@@ -1,7 +1,8 @@
-"""Updates one key with compare-and-swap, retrying whenever another writer changes it first.
+"""Updates a key using compare-and-swap, retrying if another writer modifies the key first.
 
-Invariant: the function is called again only after the cluster has confirmed that its last result was not written.
-Finding that result in the store proves nothing, because two writers that increment a counter compute the same value.
+Invariant: the update function is only called again once the cluster has confirmed that its previous result was not
+written. Reading the value back cannot show whether the write succeeded, because two writers can compute the same value,
+for example when incrementing a counter.
 """
 
 # Made from async_update.py by tools/synchronous.py: change that file.
@@ -29,14 +30,16 @@ def compare_and_swap(
     function: Callable[[bytes | None], bytes | str],
     deadline: float,
 ) -> bytes:
-    """Implement `Client.update`, giving up at ``deadline`` (monotonic seconds)."""
+    """Run the retry loop for `Client.update`, giving up at ``deadline`` (monotonic seconds)."""
     check_function("function", function)
     options, rng = client.options, random.SystemRandom()
     last_start = deadline - answer_seconds(deadline - time.monotonic())
     conflicts = 0
     while time.monotonic() < last_start:
         found = (client.get(key, timeout=deadline - time.monotonic())).kvs
-        result = as_bytes("the result of function", function(found[0].value if found else None))
+        result = as_bytes(
+            "the function's return value", function(found[0].value if found else None)
+        )
         if time.monotonic() >= last_start:
             break
         txn = client.txn().when(mod_revision(key) == (found[0].mod_revision if found else 0))
@@ -46,6 +49,8 @@ def compare_and_swap(
         pause = doubling_pause(rng, options.retry_pause, options.retry_pause_max, conflicts)
         conflicts += 1
         client.wait(min(pause, last_start - time.monotonic()))
-    error = DeadlineExceeded(f"{key!r} was not updated; conflicts with other writers: {conflicts}")
+    error = DeadlineExceeded(
+        f"timed out without updating {key!r} (conflicts with other writers: {conflicts})"
+    )
     error.retry = RetryClass.SAFE
     raise error

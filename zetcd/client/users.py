@@ -1,4 +1,4 @@
-"""The client methods for users, roles and authentication."""
+"""Client methods for users, roles and authentication."""
 
 # Made from async_users.py by tools/synchronous.py: change that file.
 
@@ -47,31 +47,31 @@ from zetcd.messages.auth import (
 
 
 class UserCalls(ClientBase):
-    """The client methods for users, roles and authentication."""
+    """Provides the client's user, role and authentication methods."""
 
     def auth_enable(self, *, timeout: float | None = None) -> AuthEnableResponse:
-        """Enable authentication, after which clients must log in.
+        """Enable authentication. Clients must log in from then on.
 
         Raises:
-            RootUserNotExist, RootRoleNotExist: there must be a user ``root`` who has the role ``root``.
+            RootUserNotExist, RootRoleNotExist: the ``root`` user does not exist, or does not have the ``root`` role.
         """
         return self.call(AuthEnableRequest(), AuthEnableResponse, timeout)
 
     def auth_disable(self, *, timeout: float | None = None) -> AuthDisableResponse:
-        """Disable authentication. Users and roles are kept."""
+        """Disable authentication. Existing users and roles are preserved."""
         return self.call(AuthDisableRequest(), AuthDisableResponse, timeout)
 
     def auth_status(self, *, timeout: float | None = None) -> AuthStatusResponse:
-        """Return whether authentication is enabled, and the auth revision."""
+        """Return whether authentication is enabled, along with the current auth revision."""
         return self.call(AuthStatusRequest(), AuthStatusResponse, timeout)
 
     def authenticate(
         self, name: str, password: str, *, timeout: float | None = None
     ) -> AuthenticateResponse:
-        """Log in, and make all later calls as this user. Other clients can also use the returned token.
+        """Log in and make all subsequent calls as this user. The returned token can be shared with other clients.
 
         Raises:
-            AuthFailed: there is no such user, or the password is wrong.
+            AuthFailed: the user does not exist, or the password is incorrect.
             AuthNotEnabled: authentication is disabled.
         """
         request = AuthenticateRequest(name, password)
@@ -87,7 +87,7 @@ class UserCalls(ClientBase):
         no_password: bool = False,
         timeout: float | None = None,
     ) -> UserAddResponse:
-        """Create a user. With ``no_password``, the user cannot log in with a password.
+        """Create a user. If ``no_password`` is true, password login is disabled for the user.
 
         Raises:
             UserAlreadyExist: the name is already in use.
@@ -95,7 +95,7 @@ class UserCalls(ClientBase):
         return self.call(UserAddRequest(name, password, no_password), UserAddResponse, timeout)
 
     def user_get(self, name: str, *, timeout: float | None = None) -> UserGetResponse:
-        """Return the roles of a user.
+        """Return the roles granted to a user.
 
         Raises:
             UserNotFound: the user does not exist.
@@ -107,7 +107,7 @@ class UserCalls(ClientBase):
         return self.call(UserListRequest(), UserListResponse, timeout)
 
     def user_delete(self, name: str, *, timeout: float | None = None) -> UserDeleteResponse:
-        """Delete a user, and invalidate the user's tokens.
+        """Delete a user and invalidate their tokens.
 
         Raises:
             UserNotFound: the user does not exist.
@@ -117,7 +117,7 @@ class UserCalls(ClientBase):
     def user_change_password(
         self, name: str, password: str, *, timeout: float | None = None
     ) -> UserChangePasswordResponse:
-        """Change a user's password, and invalidate the user's existing tokens.
+        """Change a user's password and invalidate their existing tokens.
 
         Raises:
             UserNotFound: the user does not exist.
@@ -155,7 +155,7 @@ class UserCalls(ClientBase):
         return self.call(RoleAddRequest(name), RoleAddResponse, timeout)
 
     def role_get(self, name: str, *, timeout: float | None = None) -> RoleGetResponse:
-        """Return the permissions of a role.
+        """Return the permissions granted to a role.
 
         Raises:
             RoleNotFound: the role does not exist.
@@ -167,7 +167,7 @@ class UserCalls(ClientBase):
         return self.call(RoleListRequest(), RoleListResponse, timeout)
 
     def role_delete(self, name: str, *, timeout: float | None = None) -> RoleDeleteResponse:
-        """Delete a role, and revoke it from its users.
+        """Delete a role and revoke it from all users.
 
         Raises:
             RoleNotFound: the role does not exist.
@@ -183,7 +183,7 @@ class UserCalls(ClientBase):
         *,
         timeout: float | None = None,
     ) -> RoleGrantPermissionResponse:
-        """Let a role read or write a key or a range. For a prefix, compute the range end with `prefix_end`.
+        """Grant a role access to a key or range. For a prefix, use `prefix_end` to compute the range end.
 
         Raises:
             RoleNotFound: the role does not exist.
@@ -200,7 +200,7 @@ class UserCalls(ClientBase):
         *,
         timeout: float | None = None,
     ) -> RoleRevokePermissionResponse:
-        """Revoke a role's permission for exactly this range.
+        """Revoke a permission from a role. The range must exactly match the one that was granted.
 
         Raises:
             PermissionNotGranted: the role has no permission for this range.

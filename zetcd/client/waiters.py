@@ -1,7 +1,9 @@
-"""Coordinates the threads that wait on one client. One polls the sockets, and the others sleep until woken.
+"""Coordinates threads that are waiting on the same client.
 
-This is the leader/followers pattern. A program with one thread therefore never pays for a thread switch.
-Only `poll` and `Waiter.sleep` are called without the client's mutex.
+One thread polls the sockets while the others sleep until they are woken.
+
+Because of the leader/followers pattern, a single-threaded program never incurs a thread switch. Everything except
+`poll` and `Waiter.sleep` is called with the client's mutex held.
 """
 
 from __future__ import annotations
@@ -15,23 +17,23 @@ from typing import Final
 
 import zmq
 
-#: After this time, a sleeping thread serves the session itself, in case a signal handler has blocked the polling
-#: thread.
+#: How long a thread sleeps before it drives the session itself, in case the polling thread is blocked in a signal
+#: handler.
 _PAUSE_SECONDS_MAX: Final = 1.0
 
 
 def poll(descriptors: Iterable[int], seconds: float) -> bool:
-    """Wait for input for at most ``seconds``, and return whether there is any."""
-    # Windows has no select.poll. ZeroMQ's poller has the same interface and the same flag.
+    """Wait up to ``seconds`` for input, and return whether any is available."""
+    # select.poll is not available on Windows. ZeroMQ's poller has the same interface and uses the same flag value.
     poller = getattr(select, "poll", zmq.Poller)()
     for each in descriptors:
         poller.register(each, zmq.POLLIN)
-    # Round up, because waking too early would waste a turn.
+    # Round up, because waking too early would waste a loop iteration.
     return bool(poller.poll(int(min(seconds, _PAUSE_SECONDS_MAX) * 1000) + 1 if seconds > 0 else 0))
 
 
 class Waiter:
-    """One thread's wait for a condition."""
+    """Represents a thread that is waiting for a condition to become true."""
 
     __slots__ = ("_asleep", "is_over", "thread")
 
@@ -42,26 +44,27 @@ class Waiter:
         self._asleep.acquire()
 
     def sleep(self, seconds: float) -> bool:
-        """Sleep for at most ``seconds``, and return whether `wake` was called."""
+        """Sleep for up to ``seconds``, and return whether `wake` was called."""
         return self._asleep.acquire(timeout=min(max(seconds, 0), _PAUSE_SECONDS_MAX))
 
     def wake(self) -> None:
-        """End the current sleep, or the next one."""
+        """Wake the thread. If it is not sleeping, its next sleep returns immediately."""
         if self._asleep.locked():
             self._asleep.release()
 
 
 class Waiters:
-    """The threads that wait on one client.
+    """The set of threads that are waiting on a client.
 
-    Invariant: while any thread waits, one thread is polling or has been woken to poll.
+    Invariant: whenever threads are waiting, one of them is polling or has been woken to take over polling.
     """
 
     def __init__(self) -> None:
-        #: The waiters that are polling. There is only one, unless a signal handler makes a call in the polling thread.
+        #: The waiters that are currently polling. There is at most one, unless a signal handler calls the client from
+        #: the polling thread.
         self.polling: list[Waiter] = []
         self._sleeping: dict[Waiter, None] = {}
-        #: A byte written to this pair of sockets interrupts the poll.
+        #: Writing a byte to this socket pair interrupts the poll.
         self._reader, self._writer = socket.socketpair()
         self._reader.setblocking(False)
         self.descriptor = self._reader.fileno()
@@ -69,7 +72,7 @@ class Waiters:
         self._is_closed = False
 
     def enter(self, waiter: Waiter) -> bool:
-        """Record that a thread is about to wait; return whether it must poll, rather than sleep."""
+        """Register a thread that is about to wait, and return whether it should poll rather than sleep."""
         if self.polling and self.polling[0].thread != waiter.thread:
             self._sleeping[waiter] = None
             return False
@@ -81,7 +84,7 @@ class Waiters:
         return True
 
     def leave(self, waiter: Waiter) -> None:
-        """Record that a thread no longer polls or sleeps."""
+        """Record that a thread has stopped polling or sleeping."""
         if waiter in self.polling:
             self.polling.remove(waiter)
             self.interrupt_poll()
@@ -89,7 +92,7 @@ class Waiters:
             self._sleeping.pop(waiter, None)
 
     def finish(self, waiter: Waiter) -> None:
-        """End a wait, and hand the polling over to another thread."""
+        """Unregister a thread that has finished waiting, and hand polling over to another thread."""
         self.leave(waiter)
         if self._is_closed:
             self.close()
@@ -97,7 +100,7 @@ class Waiters:
             next(reversed(self._sleeping)).wake()
 
     def notify(self) -> None:
-        """Wake the threads whose condition holds."""
+        """Wake the threads whose conditions have been met."""
         for waiter in tuple(self._sleeping):
             if waiter.is_over():
                 waiter.wake()
@@ -105,13 +108,13 @@ class Waiters:
             self.interrupt_poll()
 
     def interrupt_poll(self) -> None:
-        """Make the polling thread look at the session again."""
+        """Wake the polling thread so that it rechecks the session."""
         if self.polling and not self._is_interrupted:
             self._is_interrupted = True
             self._writer.send(b"\0")
 
     def close(self) -> None:
-        """Wake all threads. The sockets are closed once no thread polls them."""
+        """Wake all threads, and close the sockets as soon as no thread is polling them."""
         self._is_closed = True
         for waiter in self._sleeping:
             waiter.wake()

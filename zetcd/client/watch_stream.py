@@ -1,12 +1,13 @@
-"""Tracks one watch across connections: its position, sequence numbers, credit and unread responses.
+"""Tracks a watch's position, sequence numbers, credit and unread responses across reconnects.
 
 Each watch has its own stream, so a stalled consumer does not delay other watches.
 
 Invariants
-    - ``next_revision`` is the first revision that may not have been received completely.
-      A new stream starts there, so nothing is lost or repeated.
-    - Fragments of one response are reassembled before the caller sees them.
-    - Credit is granted only for responses that were read, so a stream's backlog never exceeds its initial credit.
+    - ``next_revision`` is the first revision that may not have been received in full. A new stream resumes from that
+      revision, so no events are lost or duplicated.
+    - Fragmented responses are reassembled before the caller sees them.
+    - Credit is granted only for responses that the caller has read, so a stream's backlog never exceeds its initial
+      credit.
 """
 
 from __future__ import annotations
@@ -22,28 +23,29 @@ from zetcd.messages.client import WATCH_CREDIT_INITIAL
 from zetcd.messages.kv import Event
 from zetcd.messages.watch import WatchCreateRequest, WatchCredit, WatchResponse
 
-#: A stream gets more credit once half of its initial credit has been consumed.
+#: A stream's flow-control credit is replenished once half of the initial amount has been consumed.
 CREDIT_MESSAGES_STEP: Final = WATCH_CREDIT_INITIAL[0] // 2
 CREDIT_BYTES_STEP: Final = WATCH_CREDIT_INITIAL[1] // 2
-#: The watch id in the answer to a progress request.
+#: The watch id that the server uses when it responds to a progress request.
 _WHOLE_STREAM: Final = -1
 _GRPC_STATUS: Final = " desc = "
-#: The prefix of zetcd's own error texts. Over the etcd API, an error's detail is appended to its text.
+#: The prefix of zetcd's own error messages. When such an error is sent over the etcd API, its detail is appended to the
+#: message.
 _OWN: Final = "zetcd: "
 
 
 class WatchCompacted(Compacted):
-    """A watch ended because revisions that it still needed have been compacted."""
+    """Raised when a watch cannot continue because the revisions it needs have been compacted."""
 
     def __init__(self, compact_revision: Revision) -> None:
-        super().__init__(f"the first revision that can be watched is {compact_revision}")
+        super().__init__(f"the oldest revision that can be watched is {compact_revision}")
         self.number = Compacted.number
-        #: The oldest revision a new watch may start from.
+        #: The oldest revision from which a new watch can start.
         self.compact_revision = compact_revision
 
 
 def error_of_cancel(response: WatchResponse) -> ZetcdError:
-    """Return why the server ended a watch."""
+    """Return an error that describes why the server canceled a watch."""
     if response.compact_revision:
         return WatchCompacted(response.compact_revision)
     reason = response.cancel_reason.rpartition(_GRPC_STATUS)[2]
@@ -55,7 +57,7 @@ def error_of_cancel(response: WatchResponse) -> ZetcdError:
 
 
 class WatchStream:
-    """One watch; see the module for the invariants."""
+    """The client-side state of a watch. See the module docstring for its invariants."""
 
     __slots__ = (
         "_consumed_bytes",
@@ -82,7 +84,7 @@ class WatchStream:
     )
 
     def __init__(self, request: WatchCreateRequest) -> None:
-        """Start unopened; the request's own stream id is ignored."""
+        """Create a watch that is not yet open. The stream id in ``request`` is ignored."""
         self.request = request
         #: The stream id, or 0 if the watch is not open on the current connection.
         self.stream_id = 0
@@ -93,15 +95,15 @@ class WatchStream:
         self.next_revision: Revision = max(request.start_revision, 0)
         #: The error to raise once all earlier responses have been read.
         self.error: ZetcdError | None = None
-        #: Why the stream is currently not open.
+        #: The error that explains why the stream is not currently open.
         self.last_error: ZetcdError | None = None
-        #: The number of times since the watch was last open that it was refused because of an outdated token.
+        #: How many times the watch has been rejected for an outdated token since it was last open.
         self.refusals = 0
-        #: Whether a progress request waits for the stream to open.
+        #: Whether a progress request should be sent once the stream opens.
         self.is_progress_wanted = False
-        #: The number of the user's progress requests that are still unanswered.
+        #: The number of progress requests from the application that are still awaiting a response.
         self.progress_asked_count = 0
-        #: Whether nothing has arrived since the last call of `is_progress_due`.
+        #: True if nothing has been received since the last call to `is_progress_due`.
         self._is_idle = True
         #: Whether the watch has ever requested a progress notification automatically.
         self._has_asked_itself = False
@@ -113,7 +115,7 @@ class WatchStream:
         self._fragment_bytes = 0
         self._consumed_messages = 0
         self._consumed_bytes = 0
-        #: The object that the adapter wakes when there is something to read.
+        #: The object that the client uses to wake the reader when data is available.
         self.waiter: object = None
 
     # --- connections ------------------------------------------------------------------------------
@@ -124,12 +126,12 @@ class WatchStream:
         self._expected_sequence = 1
         self._consumed_messages = self._consumed_bytes = 0
         request = self.request
-        # Until the watch has been created, a start revision of 0 still means "from its creation".
+        # Until the watch has been created, a start revision of 0 still means "start from now".
         start = self.next_revision if self.is_created else request.start_revision
         return msgspec.structs.replace(request, stream_id=stream_id, start_revision=start)
 
     def suspend(self, error: ZetcdError | None) -> None:
-        """Record that the connection is gone. Any incomplete response will be sent again."""
+        """Record that the connection was lost. The server will resend any partially received response."""
         self.stream_id = 0
         self.last_error = error
         self._fragments = []
@@ -137,14 +139,17 @@ class WatchStream:
 
     @property
     def can_open(self) -> bool:
-        """Whether the watch needs a new stream, and its backlog of unread responses is small enough to open one."""
+        """Whether a new stream should be opened for this watch.
+
+        This is true if the watch needs a stream and its backlog of unread responses is small enough.
+        """
         is_wanted = not self.stream_id and not self.is_closed and self.error is None
         return is_wanted and len(self._queue) <= CREDIT_MESSAGES_STEP
 
     # --- server → queue ---------------------------------------------------------------------------
 
     def receive(self, response: WatchResponse, size: int) -> bool:
-        """Consume a response of ``size`` bytes. Return False if an earlier response was lost."""
+        """Process a response of ``size`` bytes. Return False if an earlier response was lost."""
         if response.sequence != self._expected_sequence:
             return False
         self._expected_sequence += 1
@@ -179,7 +184,7 @@ class WatchStream:
             response = msgspec.structs.replace(response, events=events)
             self._fragments = []
         self._fragment_messages = self._fragment_bytes = 0
-        # Each response names the revision up to which all events have been sent.
+        # Each response reports the revision up to which all events have been sent.
         before = self.next_revision
         self.next_revision = max(before, response.header.revision + 1)
         if response.watch_id == _WHOLE_STREAM and not response.events:
@@ -191,7 +196,7 @@ class WatchStream:
         self._queue.append((self.stream_id, messages, size, before, response))
 
     def is_progress_due(self) -> bool:
-        """Return whether the watch has been idle since the last call, so that it must request progress."""
+        """Return whether to request a progress notification because the watch has been idle since the last call."""
         is_due = self._is_idle and self.is_created and not self._queue
         self._is_idle = True
         self._has_asked_itself = self._has_asked_itself or is_due
@@ -203,7 +208,7 @@ class WatchStream:
         """Return the next response, or None if there is none yet.
 
         Raises:
-            ZetcdError: the watch has ended, and all of its responses have been read.
+            ZetcdError: the watch has terminated and all of its responses have been read.
         """
         if not self._queue:
             if self.error is not None:
@@ -216,12 +221,12 @@ class WatchStream:
 
     @property
     def has_news(self) -> bool:
-        """Whether there is a response to take, or the watch has ended."""
+        """Whether a response is ready to be read or the watch has terminated."""
         return bool(self._queue) or self.error is not None or self.is_closed
 
     @property
     def unread_revision(self) -> Revision:
-        """The first revision that `take` has not returned completely."""
+        """The first revision whose events have not all been returned by `take`."""
         return self._queue[0][3] if self._queue else self.next_revision
 
     def _consume(self, messages: int, size: int) -> None:
@@ -229,7 +234,7 @@ class WatchStream:
         self._consumed_bytes += size
 
     def credit(self) -> WatchCredit | None:
-        """Return the credit to grant now, or None if it can wait."""
+        """Return the flow-control credit to grant, or None if no grant is needed yet."""
         messages, size = self._consumed_messages, self._consumed_bytes
         if not self.stream_id or self.error is not None:
             return None

@@ -1,4 +1,4 @@
-"""The addresses and TLS options of etcd API endpoints."""
+"""Defines addresses and TLS options for etcd API endpoints."""
 
 from __future__ import annotations
 
@@ -8,13 +8,13 @@ from urllib.parse import urlsplit
 
 from zetcd.errors import InvalidArgument
 
-#: Where etcd listens for clients.
+#: etcd's default client port.
 DEFAULT_WEB_PORT: Final = 2379
 WEB_SCHEMES: Final = ("http", "https")
 
 
 class WebAddress(NamedTuple):
-    """An endpoint of the etcd API."""
+    """The address of an etcd API endpoint."""
 
     scheme: str
     host: str
@@ -31,21 +31,21 @@ class WebAddress(NamedTuple):
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class TlsOptions:
-    """The certificates with which a client verifies ``https://`` endpoints and identifies itself."""
+    """The certificates that a client uses to verify ``https://`` endpoints and to identify itself."""
 
-    #: The file of trusted CA certificates. If empty, the system's certificates are used.
+    #: The path of a file containing trusted CA certificates. If empty, the system's CA certificates are used.
     ca_file: str = ""
-    #: The client's own certificate and its key.
+    #: The paths of the client certificate and its private key.
     cert_file: str = ""
     key_file: str = ""
-    #: Accept any server without verifying its certificate.
+    #: Whether to skip verification of the server's certificate.
     skips_verification: bool = False
-    #: The name that the server's certificate must have. If it is empty, the endpoint's host is used.
+    #: The name to verify the server's certificate against. Defaults to the endpoint's host.
     server_name: str = ""
 
 
 def parse_web_address(text: str) -> WebAddress:
-    """Return the address of an ``http://`` or ``https://`` endpoint; the port may be missing.
+    """Parse an ``http://`` or ``https://`` endpoint. The port is optional.
 
     >>> str(parse_web_address("http://db1")), parse_web_address("https://[::1]:1").host
     ('http://db1:2379', '::1')

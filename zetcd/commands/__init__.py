@@ -1,4 +1,4 @@
-"""The command lines: `zetcd` with its subcommands, `zetcdctl` and `zetcdutl`.
+"""Implements the command-line tools: `zetcd` and its subcommands, `zetcdctl` and `zetcdutl`.
 
 How it works
     `main` defines the ``zetcd`` command. Most subcommands have a module or package of their own, which is imported

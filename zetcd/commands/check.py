@@ -1,4 +1,4 @@
-"""The command ``zetcd check``, including its progress display, output formats and exit code."""
+"""Implements the ``zetcd check`` command, including its progress display, output formats and exit codes."""
 
 from __future__ import annotations
 
@@ -13,7 +13,7 @@ from zetcd.commands.progress_bars import ProgressBars
 from zetcd.errors import ConfigError, DataDirMismatch, ExitCode, MissingEncryptionKey
 
 if TYPE_CHECKING:
-    # These are imported lazily at run time, so that `zetcd --help` does not load LMDB and rich.
+    # At run time, these are imported lazily so that `zetcd --help` does not load LMDB or rich.
     from rich.table import Table
 
     from zetcd.offline.check.member_lock import MemberPaths
@@ -26,17 +26,20 @@ _STYLES: Final = {"ok": "green", "corrupt": "bold red", "skipped": "yellow"}
 
 @click.command(name="check")
 @click.argument("config_file", required=False, type=_FILE)
-@click.option("--data-dir", type=_DIRECTORY, help="Data directory, instead of CONFIG_FILE.")
-@click.option("--json", "is_json", is_flag=True, help="Print one JSON object.")
+@click.option(
+    "--data-dir", type=_DIRECTORY, help="Data directory to check. Use this instead of CONFIG_FILE."
+)
+@click.option("--json", "is_json", is_flag=True, help="Print the report as a JSON object.")
 @click.option(
     "--from",
     "base",
     default="newest",
     show_default=True,
     type=click.Choice(["newest", "oldest"]),
-    help="Checkpoint from which the log is replayed. The oldest finds more damage, but takes longer.",
+    help="Checkpoint to replay the log from. Starting from the oldest checkpoint takes longer, but can "
+    "detect more corruption.",
 )
-@click.option("--scratch", type=_DIRECTORY, help="Directory for temporary stores.")
+@click.option("--scratch", type=_DIRECTORY, help="Directory in which to create temporary stores.")
 def check_command(
     config_file: Path | None,
     data_dir: Path | None,
@@ -45,10 +48,11 @@ def check_command(
     *,
     is_json: bool,
 ) -> None:
-    """Verify the log, checkpoints and store of a stopped member.
+    """Verify a stopped member's log, checkpoints and store.
 
-    It also compares them, and changes nothing. Exit codes: 0 all is well, 1 something could not be checked,
-    4 something is corrupt, 7 the member is running.
+    This command also checks that the log, checkpoints and store are consistent with each other. It does not modify any
+    data. The exit code is 0 if all checks pass, 1 if something could not be checked, 4 if corruption is found, and 7 if
+    the member is still running.
     """
     from zetcd.offline.check.check import CheckOptions, check_member  # noqa: PLC0415 - see the top
 
@@ -61,10 +65,10 @@ def check_command(
             )
             report = check_member(paths, options)
     except (DataDirMismatch, MissingEncryptionKey) as error:
-        click.echo(f"cannot check: {error.detail}", err=True)
+        click.echo(f"cannot run the check: {error.detail}", err=True)
         sys.exit(error.exit_code)
     except OSError as error:
-        click.echo(f"cannot check: {error}", err=True)
+        click.echo(f"cannot run the check: {error}", err=True)
         sys.exit(ExitCode.FAILED)
     if is_json:
         click.echo(to_json(report))
@@ -74,7 +78,7 @@ def check_command(
 
 
 def exit_code_of_report(report: CheckReport) -> ExitCode:
-    """Return 0 only if every part was checked and passed."""
+    """Return the exit code for a report. The code is 0 only if every check ran and passed."""
     from zetcd.offline.check.report import CheckResult  # noqa: PLC0415
 
     if report.verdict is CheckResult.CORRUPT:
@@ -83,7 +87,7 @@ def exit_code_of_report(report: CheckReport) -> ExitCode:
 
 
 def to_json(report: CheckReport) -> str:
-    """Return the report as one JSON object."""
+    """Format the report as a JSON object."""
     import msgspec  # noqa: PLC0415
 
     return msgspec.json.format(msgspec.json.encode(report), indent=2).decode()
@@ -110,7 +114,7 @@ def report_table(report: CheckReport) -> Table:
 def _print(report: CheckReport) -> None:
     from rich.console import Console  # noqa: PLC0415
 
-    # Use a fixed width for a pipe, so that the findings are not cut off.
+    # Use a fixed width when the output is piped, so that the findings are not truncated.
     console = Console(width=None if sys.stdout.isatty() else 160)
     console.print(report_table(report))
 

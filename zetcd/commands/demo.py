@@ -1,4 +1,4 @@
-"""Demonstrates a put, a get and a watch on a new cluster, and suggests commands to try next."""
+"""Demonstrates put, get and watch on a new cluster, and suggests commands to try next."""
 
 from __future__ import annotations
 
@@ -13,11 +13,11 @@ _PATIENCE_SECONDS = 10.0
 
 
 def run_demo(endpoints: Sequence[str], say: Callable[[str], None]) -> None:
-    """Put, get and watch a key through the client library; show each step with its duration.
+    """Put, get and watch a key using the client library, and print each step and how long it took.
 
     Args:
-        endpoints: native URLs of the nodes.
-        say: shows a line.
+        endpoints: the nodes' native protocol URLs.
+        say: a function that prints a line of output.
 
     Raises:
         ZetcdError: a request to the cluster failed.
@@ -30,12 +30,12 @@ def run_demo(endpoints: Sequence[str], say: Callable[[str], None]) -> None:
     ):
         began = time.monotonic()
         revision = client.put(_KEY, b"hello").header.revision
-        say(f"  put greeting = hello: on a majority of disks in {_ms(began)}, revision {revision}")
+        say(f"  put greeting = hello: persisted by a quorum in {_ms(began)}, revision {revision}")
         began = time.monotonic()
         value = other.get(_KEY).kvs[0].value.decode()
-        say(f"  get greeting from {last}: {value}, linearizable, in {_ms(began)}")
+        say(f"  get greeting from {last}: {value} (linearizable read, {_ms(began)})")
         response = watch.next(_PATIENCE_SECONDS)
-        assert response is not None, "the watch did not deliver the put"
+        assert response is not None, "the watch did not deliver the put event"
         event = response.events[0]
         shown = f"{event.type.name} {event.kv.key.decode()} = {event.kv.value.decode()}"
         say(f"  watch on {last}: {shown}, revision {event.kv.mod_revision}")
@@ -44,10 +44,10 @@ def run_demo(endpoints: Sequence[str], say: Callable[[str], None]) -> None:
 
 
 def next_steps(endpoints: Sequence[str]) -> list[str]:
-    """Return what to type next in another terminal."""
+    """Return suggested commands for the user to try in another terminal."""
     control = sibling_command("zetcdctl")
     return [
-        "try in another terminal:",
+        "try these commands in another terminal:",
         f"  export ETCDCTL_ENDPOINTS={','.join(endpoints)}",
         f"  {control} put key value",
         f"  {control} get key",

@@ -1,4 +1,4 @@
-"""Avoids importing libraries that a member does not use, because they would stay in its memory."""
+"""Saves memory by not importing libraries that a member does not use."""
 
 from __future__ import annotations
 
@@ -11,15 +11,18 @@ if TYPE_CHECKING:
 
     from zetcd.config import Config
 
-#: The modules of cryptography that members import on demand.
+#: Modules from the cryptography package that members import on demand.
 _CRYPTOGRAPHY: Final = ("cryptography.x509", "cryptography.hazmat.primitives.ciphers.aead")
 
 
 def import_structlog_without_rich() -> None:
-    """Import structlog without rich and pygments (3 MiB), which zetcd's plain tracebacks do not need."""
+    """Import structlog without loading rich and pygments.
+
+    These libraries take up 3 MiB and are not needed, because zetcd uses plain tracebacks.
+    """
     if "rich" in sys.modules:
         return
-    # A None entry makes importing rich fail, so structlog runs without it.
+    # Setting the entry to None makes any import of rich fail, so structlog runs without it.
     sys.modules["rich"] = cast("ModuleType", None)
     try:
         import_module("structlog")
@@ -28,9 +31,10 @@ def import_structlog_without_rich() -> None:
 
 
 def preload_cryptography(config: Config) -> None:
-    """Import cryptography before the spawner is forked, if this member has certificates or encrypts its disks.
+    """Import cryptography before forking the spawner, if this member uses certificates or disk encryption.
 
-    Its actors then share one copy, and an upgrade of the files does not change a running member.
+    Preloading lets all actors share one copy of the library, and ensures that upgrading it on disk does not affect a
+    running member.
     """
     sections = (config.client_transport_security, config.peer_transport_security)
     if config.encryption_key_file or any(each.cert_file for each in sections):

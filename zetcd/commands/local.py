@@ -1,16 +1,17 @@
-"""A cluster of nodes on this machine, for trying things out and for tests.
+"""Runs a cluster on the local machine, for experiments and tests.
 
 How it works
-    Everything is imported once, then each node is forked from this process and supervises itself as
-    `zetcd supervise` would. This process only monitors the nodes, and never restarts one. A node killed by
-    hand is shown as down, with the command that restarts it. A node that is restarted that way rejoins
-    the cluster, and is stopped together with the other nodes.
+    This process imports all modules once and then forks the nodes. Each node runs its own supervisor, just as with
+    `zetcd supervise`. This process monitors the nodes but never restarts them. If the user kills a node, it is shown as
+    down, along with the command to restart it. A node restarted with that command rejoins the cluster and is shut down
+    with the other nodes.
 
-    Node i has the ports P+10·i (etcd API), +1 (peers) and +2 (native protocol), its
-    configuration in ``<dir>/node<i>/config.toml`` and its data in ``<dir>/node<i>/data``. On a terminal
-    and with ``--demo`` it logs to ``<dir>/node<i>/log``, otherwise to standard error.
+    Given a base port P, node i serves the etcd API on port P+10·i, and uses the next two ports for peer traffic and the
+    native protocol. Its configuration is stored in ``<dir>/node<i>/config.toml`` and its data in
+    ``<dir>/node<i>/data``. Logs go to ``<dir>/node<i>/log`` when running in a terminal or with ``--demo``, and to
+    standard error otherwise.
 
-Invariant: nothing outlives this process, not even after SIGKILL (PDEATHSIG).
+Invariant: no child outlives this process, even if this process is killed with SIGKILL (see PDEATHSIG).
 """
 
 from __future__ import annotations
@@ -45,53 +46,54 @@ from zetcd.runtime.processes.process import (
 from zetcd.runtime.processes.stop_signals import arrived, stop_signals
 from zetcd.supervision.status_query import NodeReply, ask
 
-#: With this base, node 0 uses port 2381 for peers, and the default native port 2382 for clients.
+#: With this base port, node 0 listens for peers on 2381 and for native clients on their default port, 2382.
 BASE_PORT_DEFAULT: Final = 2380
 _PORTS_PER_NODE: Final = 10
 _HOST: Final = "127.0.0.1"
-#: The interval at which the nodes are polled while they start.
+#: How often the nodes are polled during startup.
 _START_POLL_SECONDS: Final = 0.05
-#: The interval at which the nodes are polled once they have started.
+#: How often the nodes are polled after startup.
 _POLL_SECONDS: Final = 1.0
-#: A node that does not answer within this time is shown as down, so that it does not delay polling the others.
+#: A node that does not respond within this timeout is shown as down, so that it does not hold up polling of the other
+#: nodes.
 _ASK_SECONDS: Final = 0.3
-#: How long to wait for the nodes, in addition to their drain time, before killing them.
+#: Extra time that the nodes are given to exit, on top of the drain timeout, before they are killed.
 _STOP_PATIENCE_SECONDS: Final = 3.0
 
 
 @dataclasses.dataclass(frozen=True, slots=True)
 class LocalOptions:
-    """The options of `zetcd local`."""
+    """Options for `zetcd local`."""
 
     nodes: int = 1
-    #: The cluster's directory, or None for a temporary one that is removed at exit.
+    #: The cluster directory, or None to use a temporary directory that is removed on exit.
     directory: Path | None = None
     base_port: int = BASE_PORT_DEFAULT
-    #: A callback that runs once the cluster is healthy. It gets the nodes' native URLs and a function that prints a
-    #: line.
+    #: A callback to run once the cluster is healthy. It is passed the nodes' native client URLs and a function for
+    #: printing a line.
     demo: Callable[[list[str], Callable[[str], None]], None] | None = None
     program: ActorProgram = ACTORS
     console: str = "read"
 
 
 class LocalNode:
-    """A node's configuration, and its process if it is running as a child of this one."""
+    """Tracks a local node's configuration and, while it is running, its child process."""
 
     def __init__(self, config: Config, file: Path) -> None:
-        """Describe the node whose configuration is in ``file``; nothing is started."""
+        """Initialize the node without starting it. ``file`` is the path of its configuration file."""
         self.config = config
         self.file = file
-        #: The process id; 0 if the node is not currently a child of this process.
+        #: The process id, or 0 if the node is not currently running as a child of this process.
         self.pid = 0
         self.exit_code: int | None = None
 
     @property
     def log_file(self) -> Path:
-        """The file to which the node logs during interactive use."""
+        """The node's log file in interactive mode."""
         return self.file.parent / "log"
 
     def start(self, program: ActorProgram, log_file: Path | None) -> None:
-        """Fork the node; its standard output goes to ``log_file``, if given."""
+        """Fork the node, redirecting its output to ``log_file`` if one is given."""
         parent = os.getpid()
         self.pid = os.fork()
         if self.pid == 0:
@@ -108,7 +110,7 @@ class LocalNode:
                 os.dup2(file, 1)
                 os.dup2(file, 2)
                 os.close(file)
-            # Ctrl-C reaches the whole process group, but only the parent should stop the nodes.
+            # Ctrl-C signals the whole process group, but only the parent should stop the nodes.
             code = int(supervise(self.config, program=program, ignores_interrupt=True))
         finally:
             sys.stdout.flush()
@@ -116,7 +118,7 @@ class LocalNode:
             os._exit(code)
 
     def reap(self) -> bool:
-        """Reap the node's process; return whether it has just exited."""
+        """Reap the node's process if it has exited, and return whether it was reaped."""
         if not self.pid:
             return False
         pid, status = os.waitpid(self.pid, os.WNOHANG)
@@ -132,7 +134,7 @@ class LocalNode:
 
 
 def node_config(number: int, options: LocalOptions, directory: Path) -> Config:
-    """Return the configuration of node ``number``, as it is written to its file."""
+    """Build the configuration to write for node ``number``."""
 
     def url(node: int, offset: int, scheme: str = "tcp") -> str:
         return f"{scheme}://{_HOST}:{options.base_port + _PORTS_PER_NODE * node + offset}"
@@ -143,7 +145,7 @@ def node_config(number: int, options: LocalOptions, directory: Path) -> Config:
         name=f"node{number}",
         data_dir=str(directory / f"node{number}" / "data"),
         listen_client_urls=(own,),
-        # Keep other web pages in a local browser from reading or writing the store.
+        # Prevent other websites that are open in a local browser from reading or writing the store.
         cors=(own, own.replace(_HOST, "localhost")),
         console=options.console,
         listen_peer_urls=(url(number, 1),),
@@ -154,11 +156,11 @@ def node_config(number: int, options: LocalOptions, directory: Path) -> Config:
 
 
 def prepare(options: LocalOptions, directory: Path) -> list[LocalNode]:
-    """Write the configurations, or read those that are there from an earlier run.
+    """Write the nodes' configuration files, or load the ones left by a previous run.
 
     Raises:
-        ConfigError: the directory holds a cluster of another size or on other ports, or a
-            configuration was changed into one that cannot be used.
+        ConfigError: the directory contains a cluster with a different size or different ports, or a configuration file
+            has been edited and is no longer valid.
     """
     written = sorted(directory.glob("node*/config.toml"))
     if not written:
@@ -168,8 +170,13 @@ def prepare(options: LocalOptions, directory: Path) -> list[LocalNode]:
             config = node_config(number, options, directory)
             (home / "config.toml").write_text(config.to_toml(), encoding="utf-8")
     elif len(written) != options.nodes:
-        fix = f"use --nodes {len(written)} or another --dir"
-        problem = Problem("--nodes", str(options.nodes), f"{directory} holds another cluster", fix)
+        fix = f"use --nodes {len(written)} or a different --dir"
+        problem = Problem(
+            "--nodes",
+            str(options.nodes),
+            f"{directory} already contains a cluster of a different size",
+            fix,
+        )
         raise ConfigError(problems=[problem], source=str(directory))
     configs = local_configs(directory)
     _check_base_port(configs[0], options, directory)
@@ -180,13 +187,13 @@ def _check_base_port(config: Config, options: LocalOptions, directory: Path) -> 
     expected = node_config(0, options, directory)
     if config.listen_native_client_urls != expected.listen_native_client_urls:
         found = ", ".join(config.listen_native_client_urls)
-        fix = "use the --base-port of the first run or another --dir"
-        why = f"the cluster in {directory} listens on {found}"
+        fix = "use the original --base-port or a different --dir"
+        why = f"the cluster in {directory} is configured to listen on {found}"
         raise ConfigError(problems=[Problem("--base-port", str(options.base_port), why, fix)])
 
 
 class LocalCluster:
-    """The loop of `zetcd local`."""
+    """The main loop of `zetcd local`."""
 
     def __init__(self, nodes: list[LocalNode], view: LocalView, options: LocalOptions) -> None:
         self._nodes = nodes
@@ -197,7 +204,7 @@ class LocalCluster:
         self._replies: list[NodeReply] = []
 
     def run(self, signals: int) -> ExitCode:
-        """Start the nodes, watch them until a signal arrives, stop them."""
+        """Start the nodes, monitor them until a signal is received, and then stop them."""
         for node in self._nodes:
             node.start(self._options.program, node.log_file if self._logs_to_files else None)
         code = ExitCode.OK
@@ -212,15 +219,14 @@ class LocalCluster:
         return code
 
     def _poll(self) -> ExitCode:
-        """Poll every node once. Any result but OK means that the cluster could not be started."""
+        """Poll every node once. A result other than OK means that the cluster failed to start."""
         for node in self._nodes:
             if not node.reap():
                 continue
             if not self._was_healthy:
                 return self._failed(node)
             self._view.say(
-                f"{node.config.name} exited with {node.exit_code}; start it again: "
-                f"{node.start_command()}"
+                f"{node.config.name} exited with code {node.exit_code}; to restart it, run: {node.start_command()}"
             )
         self._replies = [ask(node.config, _ASK_SECONDS) for node in self._nodes]
         self._view.show(self._replies, time.monotonic())
@@ -230,7 +236,7 @@ class LocalCluster:
         return ExitCode.OK
 
     def _failed(self, node: LocalNode) -> ExitCode:
-        self._view.say(f"{node.config.name} did not start: exit code {node.exit_code}")
+        self._view.say(f"{node.config.name} failed to start: exit code {node.exit_code}")
         if self._logs_to_files:
             lines = node.log_file.read_text(errors="replace").splitlines()
             for line in lines[-5:]:
@@ -258,14 +264,14 @@ class LocalCluster:
             try:
                 self._options.demo(urls, self._view.say)
             except ZetcdError as error:
-                self._view.say(f"the demonstration failed: {error}")
+                self._view.say(f"the demo failed: {error}")
                 return ExitCode.FAILED
         self._view.say(f"  {sibling_command('zetcd')} status --dir {directory}")
-        self._view.say("Ctrl-C stops the cluster.")
+        self._view.say("Press Ctrl-C to stop the cluster.")
         return ExitCode.OK
 
     def _stop(self, signals: int) -> None:
-        """Stop the child nodes and any manually restarted ones, using SIGKILL for those that do not exit."""
+        """Stop all nodes, including manually restarted ones, and kill any that do not exit in time."""
         self._view.say("stopping")
         drain = max(node.config.supervisor.drain_seconds for node in self._nodes)
         processes = [psutil.Process(node.pid) for node in self._nodes if node.pid]
@@ -281,7 +287,7 @@ class LocalCluster:
         psutil.wait_procs(processes, timeout=1)
 
     def _strangers(self) -> list[psutil.Process]:
-        """Return the supervisors of nodes that were started again by hand."""
+        """Return the supervisor processes of nodes that were restarted manually."""
         found = []
         for node in self._nodes:
             status = None if node.pid else ask(node.config, _ASK_SECONDS).status
@@ -310,7 +316,7 @@ def _send_all(processes: list[psutil.Process], number: signal.Signals) -> None:
 
 
 def run_local(options: LocalOptions) -> ExitCode:
-    """Run a cluster until SIGTERM or SIGINT; return the exit code of this process."""
+    """Run a cluster until SIGTERM or SIGINT is received, and return the process exit code."""
     require_asserts()
     with contextlib.ExitStack() as stack:
         directory = options.directory

@@ -1,4 +1,4 @@
-"""Shows a local cluster: a live table on a terminal, plain lines elsewhere."""
+"""Displays the status of a local cluster, as a live table in a terminal or as plain text otherwise."""
 
 from __future__ import annotations
 
@@ -16,7 +16,7 @@ if TYPE_CHECKING:
     from rich.table import Table
 
 _MIB = 1024 * 1024
-#: The number of lines above the table that are redrawn after the terminal is resized.
+#: The maximum number of lines above the table to redraw when the terminal is resized.
 _LINES_KEPT_MAX: Final = 200
 _COLUMNS: Final = (
     "node",
@@ -35,9 +35,9 @@ _LEFT_OUT_FIRST: Final = ("mem MiB", "CPU %", "applied", "term", "clients", "com
 
 
 class LocalView(Protocol):
-    """A display of a cluster. It is a context manager that restores the terminal on exit."""
+    """Displays a cluster's status. A view is a context manager that restores the terminal on exit."""
 
-    #: Whether the view needs the terminal to itself, so that the nodes must not write to it.
+    #: Whether the view requires exclusive use of the terminal. If so, the nodes must not write to it.
     owns_terminal: bool
 
     def __enter__(self) -> Self: ...
@@ -45,27 +45,27 @@ class LocalView(Protocol):
     def __exit__(self, *_: object) -> None: ...
 
     def say(self, line: str) -> None:
-        """Print a line that is not overwritten."""
+        """Print a line that later updates will not overwrite."""
         ...
 
     def show(self, replies: Sequence[NodeReply], now: float) -> None:
-        """Show the nodes as they are at ``now`` (monotonic seconds)."""
+        """Display the status of the nodes. ``now`` is the monotonic time in seconds."""
         ...
 
 
 def view_for(stream: TextIO) -> LocalView:
-    """Return the view that suits ``stream``."""
+    """Return the appropriate view for ``stream``."""
     return LiveView() if stream.isatty() else PlainView()
 
 
 class WriteRates:
-    """Writes per second of each node, from one poll to the next."""
+    """Measures each node's write rate between consecutive polls."""
 
     def __init__(self) -> None:
         self._seen: dict[str, tuple[float, int]] = {}
 
     def rate(self, status: NodeStatus, now: float) -> float:
-        """Return the writes that the node has applied per second since the last poll."""
+        """Return the number of writes per second that the node has applied since the last poll."""
         count = status.fact_sum("apply", "requests")
         before = self._seen.get(status.name)
         self._seen[status.name] = (now, count)
@@ -75,7 +75,7 @@ class WriteRates:
 
 
 class PlainView:
-    """Prints a line whenever a node changes its state, role or term. It is used for logs and pipes."""
+    """A view for logs and pipes that prints a line whenever a node's state, role or term changes."""
 
     owns_terminal = False
 
@@ -94,12 +94,13 @@ class PlainView:
         click.echo(line)
 
     def show(self, replies: Sequence[NodeReply], now: float) -> None:
-        """Write a line for each node that has changed."""
+        """Print a line for each node whose status has changed."""
         for reply in replies:
             line = _summary(reply)
             if reply.status is not None and reply.status.state == "ready":
                 self._has_been_ready.add(reply.name)
-            # A starting node that does not answer is busy, not down. If it exits, the cluster reports that.
+            # A node that does not respond during startup is assumed to be busy rather than down. Exits are reported
+            # separately.
             is_starting = reply.status is None and reply.name not in self._has_been_ready
             if not is_starting and self._shown.get(reply.name) != line:
                 self._shown[reply.name] = line
@@ -119,7 +120,7 @@ class LiveView:
     owns_terminal = True
 
     def __init__(self) -> None:
-        """Build the view. Importing rich is delayed until the nodes have been forked."""
+        """Initialize the view. The rich library is not imported until the nodes have been forked."""
         self._rates = WriteRates()
         self._live: Live | None = None
         #: The size of the terminal when the table was last drawn.
@@ -137,13 +138,13 @@ class LiveView:
         return self
 
     def __exit__(self, *_: object) -> None:
-        """Leave the last table on the screen."""
+        """Stop updating the table, but leave it on the screen."""
         if self._live is not None:
             self._live.stop()
             self._live = None
 
     def say(self, line: str) -> None:
-        """Show a line above the table."""
+        """Print a line above the table."""
         self._said.append(line)
         if self._live is None:
             click.echo(line)
@@ -160,7 +161,7 @@ class LiveView:
         self._live.update(cluster_table(replies, self._rates, now, width), refresh=True)
 
     def _start_over(self) -> None:
-        """Redraw everything, because resizing the terminal has rewrapped the lines."""
+        """Redraw the entire screen, because resizing the terminal rewraps the existing lines."""
         assert self._live is not None
         self._live.transient = True
         self._live.stop()
@@ -173,7 +174,7 @@ class LiveView:
 def cluster_table(
     replies: Sequence[NodeReply], rates: WriteRates, now: float, width: int = 80
 ) -> Table:
-    """Return a table with one row per node; on a narrow terminal some columns are left out."""
+    """Return a table with one row per node, omitting some columns if the terminal is narrow."""
     from rich.markup import escape  # noqa: PLC0415 - as above
     from rich.table import Table  # noqa: PLC0415
 
@@ -184,7 +185,7 @@ def cluster_table(
         for reply in replies
     ]
     shown = _fitting(rows, width)
-    # Without borders and wide padding, the table fits in 80 columns and does not truncate pids.
+    # Omit borders and reduce padding so that the table fits in 80 columns without truncating pids.
     table = Table(box=None, padding=(0, 1, 0, 0), pad_edge=False)
     for place in shown:
         table.add_column(_COLUMNS[place], justify="left" if place < 3 else "right", no_wrap=True)
@@ -194,7 +195,7 @@ def cluster_table(
 
 
 def _fitting(rows: Sequence[Sequence[str]], width: int) -> list[int]:
-    """Return the indexes of the columns that fit into ``width``."""
+    """Return the indexes of the columns that fit within ``width``."""
     widths = [max(map(len, column)) + 1 for column in zip(_COLUMNS, *rows, strict=True)]
     shown = list(range(len(_COLUMNS)))
     for heading in _LEFT_OUT_FIRST:

@@ -1,4 +1,4 @@
-"""The command line of ``zetcd``, which turns flags into a `Config` and starts the requested process.
+"""The ``zetcd`` command-line interface. Builds a `Config` from flags and starts the requested process.
 
 Imports are lazy, so that ``zetcd --help`` responds immediately.
 """
@@ -22,7 +22,7 @@ from zetcd.runtime.processes.core_files import forbid_core_files
 if TYPE_CHECKING:
     from zetcd.config import Config
 
-#: Commands that live elsewhere and are imported only when they are asked for.
+#: Commands that are defined in other modules and imported on demand.
 _LAZY_COMMANDS: Final = {
     "backup": ("zetcd.commands.backup.commands", "backup_group"),
     "check": ("zetcd.commands.check", "check_command"),
@@ -43,13 +43,13 @@ _DIRECTORY: Final = click.Path(path_type=Path, file_okay=False)
 
 
 class LazyGroup(click.Group):
-    """A group that imports some of its commands on first use."""
+    """A command group that imports some of its subcommands on first use."""
 
     def list_commands(self, ctx: click.Context) -> list[str]:
         return sorted([*super().list_commands(ctx), *_LAZY_COMMANDS])
 
     def get_command(self, ctx: click.Context, cmd_name: str) -> click.Command | None:
-        """Return the command, importing it if need be."""
+        """Return the command, importing it if necessary."""
         if cmd_name in _LAZY_COMMANDS:
             module, attribute = _LAZY_COMMANDS[cmd_name]
             return cast(click.Command, getattr(import_module(module), attribute))
@@ -59,25 +59,30 @@ class LazyGroup(click.Group):
 @click.group(cls=LazyGroup, context_settings={"help_option_names": ["-h", "--help"]})
 @click.version_option(__version__, prog_name="zetcd")
 def main() -> None:
-    """A distributed key-value store that does etcd's job."""
+    """A distributed key-value store compatible with etcd."""
     require_asserts()
     forbid_core_files()
 
 
 @main.command()
 @click.argument("config_file", required=False, type=_FILE)
-@click.option("--name", help="Name of the node. Only without CONFIG_FILE.")
-@click.option("--data-dir", help="Data directory of the node. Only without CONFIG_FILE.")
+@click.option("--name", help="Node name. Cannot be used with CONFIG_FILE.")
+@click.option(
+    "--data-dir", help="Path to the node's data directory. Cannot be used with CONFIG_FILE."
+)
 def supervise(config_file: Path | None, name: str | None, data_dir: str | None) -> None:
-    """Run one node until SIGTERM or SIGINT.
+    """Run a node until it receives SIGTERM or SIGINT.
 
-    Without CONFIG_FILE, it runs a cluster of one node with default settings, in ./default.zetcd.
+    If CONFIG_FILE is omitted, this command runs a single-node cluster with default settings and stores its data in
+    ./default.zetcd.
     """
     settings = {"name": name, "data-dir": data_dir}
     given = {key: value for key, value in settings.items() if value is not None}
     if config_file is not None and given:
         options = " and ".join(f"--{key}" for key in given)
-        raise click.UsageError(f"{options}: set it in {config_file} instead")
+        raise click.UsageError(
+            f"{options} cannot be used with a configuration file; edit {config_file} instead"
+        )
     import_structlog_without_rich()
     config = _load(config_file, given)
     warnings = _ignored_variables(config)
@@ -93,31 +98,36 @@ def supervise(config_file: Path | None, name: str | None, data_dir: str | None) 
     "--dir",
     "directory",
     type=_DIRECTORY,
-    help="Directory for configuration and data. Default: a temporary one.",
+    help="Directory for configuration and data. Default: a temporary directory.",
 )
 @click.option(
     "--base-port",
     default=2380,
     show_default=True,
     type=click.IntRange(1024, 65_000),
-    help="Node i listens on this port + 10*i (etcd API), + 1 (peers), + 2 (native clients).",
+    help="First port to use. Node i serves the etcd API on this port + 10*i, and uses the next two ports "
+    "for peers and native clients.",
 )
 @click.option(
-    "--demo", "with_demo", is_flag=True, help="Run a put, a get and a watch, and show what to type."
+    "--demo",
+    "with_demo",
+    is_flag=True,
+    help="Demonstrate put, get and watch, and print commands for you to try.",
 )
 @click.option(
     "--console",
     default="read",
     show_default=True,
     type=click.Choice(["off", "read", "edit"]),
-    help="Console mode of a new cluster. With edit, the console can change keys.",
+    help="Console mode for a new cluster. Use edit to allow keys to be modified from the console.",
 )
 def local(
     nodes: int, directory: Path | None, base_port: int, *, with_demo: bool, console: str
 ) -> None:
-    """Run a cluster on this machine until SIGTERM or SIGINT.
+    """Run a local cluster until stopped by SIGTERM or SIGINT.
 
-    On a terminal and with --demo, each node logs to a file in its directory. Otherwise all log to standard error.
+    When you run this command in a terminal or with --demo, each node logs to a file in its own directory. Otherwise,
+    all nodes log to standard error.
     """
     from zetcd.commands.local import LocalOptions, run_local  # noqa: PLC0415
 
@@ -136,13 +146,14 @@ def local(
     "directory",
     type=_DIRECTORY,
     default=".",
-    help="Directory for the key files. Default: the current directory.",
+    help="Directory to write the key files to. Default: the current directory.",
 )
 def keys(names: tuple[str, ...], directory: Path) -> None:
-    """Make keys for the native protocol: NAME.key and NAME.pub.
+    """Generate key pairs for the native protocol.
 
-    The secret key in NAME.key is for its owner only. Give the public key in NAME.pub to the other side:
-    a member's to all clients, a client's to all members. For a client, NAME is its user name.
+    The secret key is written to NAME.key and must not be shared. The public key is written to NAME.pub. Distribute each
+    member's public key to all clients, and each client's public key to all members. For a client key, NAME is the
+    client's user name.
     """
     from zetcd.common.keys.curve import UnusableKeys, write_keys  # noqa: PLC0415 - see the module's docstring
 
@@ -162,20 +173,20 @@ def config() -> None:
 
 @config.command()
 @click.argument("config_file", type=_FILE)
-@click.option("--show", is_flag=True, help="Print every setting, defaults included.")
+@click.option("--show", is_flag=True, help="Print all settings, including defaults.")
 def check(config_file: Path, *, show: bool) -> None:
-    """Check CONFIG_FILE and print every problem at once."""
+    """Validate CONFIG_FILE and report all problems found."""
     from zetcd.config.warnings import config_warnings  # noqa: PLC0415
 
     found = _load(config_file, {})
     for each in (*config_warnings(found), *_ignored_variables(found)):
         click.echo(f"warning: {each}", err=True)
-    click.echo(found.to_toml(is_whole=True) if show else f"{config_file}: no problems")
+    click.echo(found.to_toml(is_whole=True) if show else f"{config_file}: no problems found")
 
 
 @main.command()
 def version() -> None:
-    """Print versions and exit."""
+    """Print version information and exit."""
     import zmq  # noqa: PLC0415
 
     click.echo(f"zetcd {__version__}, {kind_of_modules()}")
@@ -183,7 +194,7 @@ def version() -> None:
 
 
 def _load(file: Path | None, settings: dict[str, str]) -> Config:
-    """Load the configuration from ``file``, or from ``settings`` alone. Exit if it is invalid."""
+    """Load the configuration from ``file`` if given, or from ``settings`` otherwise. Exit if it is invalid."""
     from zetcd.config import config_from_table, load_config  # noqa: PLC0415
 
     try:
@@ -193,7 +204,10 @@ def _load(file: Path | None, settings: dict[str, str]) -> Config:
 
 
 def _ignored_variables(config: Config) -> list[Problem]:
-    """Return warnings about the environment. Exit if it requires encryption and ``config`` does not."""
+    """Return warnings about ignored environment variables.
+
+    Exit if encryption is mandatory according to the environment but not according to ``config``.
+    """
     from zetcd.commands.encryption_variables import ignored_variables  # noqa: PLC0415
 
     try:

@@ -1,4 +1,4 @@
-"""``zetcd manual``: prints the pages of the manual, which are installed with the package."""
+"""The ``zetcd manual`` command, which displays the manual pages installed with the package."""
 
 from __future__ import annotations
 
@@ -9,21 +9,21 @@ from typing import Final
 import click
 
 _PACKAGE: Final = Path(__file__).parents[1]
-#: A wheel has the pages inside the package, and a checkout has them beside it.
+#: The docs directory is inside the package in a wheel, and next to the package in a source checkout.
 _DIRECTORIES: Final = (_PACKAGE / "docs", _PACKAGE.parent / "docs")
-#: Code blocks are matched too, so that a shell comment is not taken for a heading.
+#: Also matches code blocks, so that shell comments are not mistaken for headings.
 _BLOCK_OR_HEADING: Final = re.compile(r"^```.*?^```|^(#+) ([^\n]+)", re.MULTILINE | re.DOTALL)
 
 
 def pages() -> dict[str, str]:
-    """Return the text of each page by its name."""
+    """Return the text of each manual page, keyed by page name."""
     directory = next(filter(Path.is_dir, _DIRECTORIES), _DIRECTORIES[0])
     files = sorted(directory.glob("[a-z]*.md"))
     return {each.stem: each.read_text(encoding="utf-8") for each in files}
 
 
 def sections(page: str) -> dict[str, str]:
-    """Return the text of each section, including its subsections, by its heading."""
+    """Return the text of each section, including its subsections, keyed by heading."""
     headings = [each for each in _BLOCK_OR_HEADING.finditer(page) if each[1]]
     found: dict[str, str] = {}
     for position, heading in enumerate(headings, 1):
@@ -36,13 +36,16 @@ def sections(page: str) -> dict[str, str]:
 @click.argument("page", required=False)
 @click.argument("section", required=False)
 def manual_command(page: str | None, section: str | None) -> None:
-    """Show a PAGE of the manual, or one SECTION of it. Without arguments, list the pages."""
+    """Show a PAGE of the manual, or one SECTION of a page.
+
+    Run this command without arguments to list the available pages.
+    """
     known = pages()
     if page is None:
         for name, text in known.items():
             click.echo(f"{name:<20}{next(iter(sections(text)), '')}")
         return
-    # Accept a file name too, because links between pages use file names.
+    # Also accept a file name, because that is how the pages link to each other.
     text = _chosen(known, Path(page).stem, "page")
     if section is not None:
         text = _chosen(sections(text), section, "section")
@@ -53,4 +56,4 @@ def _chosen(texts: dict[str, str], wanted: str, kind: str) -> str:
     for name, text in texts.items():
         if name.casefold() == wanted.casefold():
             return text
-    raise click.UsageError("\n  ".join([f"there is no {kind} {wanted!r}. Choose one of:", *texts]))
+    raise click.UsageError("\n  ".join([f"unknown {kind} {wanted!r}. Choose one of:", *texts]))

@@ -1,4 +1,4 @@
-"""The command ``zetcd operator``."""
+"""The ``zetcd operator`` command."""
 
 from __future__ import annotations
 
@@ -17,54 +17,65 @@ def _seconds(_context: click.Context, _option: click.Parameter, text: str) -> fl
     except ValueError:
         seconds = 0
     if seconds < 1:
-        raise click.BadParameter(f"{text!r}: write a duration of at least 1s, such as 30s or 10m")
+        raise click.BadParameter(
+            f"{text!r}: expected a duration of at least 1s, such as 30s or 10m"
+        )
     return seconds
 
 
 @click.command("operator", context_settings={"show_default": True})
-@click.option("--namespace", default="", help="Manage this namespace only. Default: all.")
+@click.option(
+    "--namespace",
+    default="",
+    help="Only manage clusters in this namespace. Default: all namespaces.",
+)
 @click.option(
     "--image-repository",
     default="localhost/zetcd",
-    help="Image repository for specs that name only a version.",
+    help="Image repository to use when a cluster spec sets a version but no image.",
 )
 @click.option(
     "--settle",
     default="30s",
     callback=_seconds,
     metavar="DURATION",
-    help="How long the other members must have been ready before one is restarted or removed.",
+    help="Minimum time that all other members must have been ready before the operator restarts or removes "
+    "a member.",
 )
 @click.option(
     "--patience",
     default="10m",
     callback=_seconds,
     metavar="DURATION",
-    help="How long a member may take to come up before it is replaced.",
+    help="How long to wait for a member to start before replacing it.",
 )
 @click.option(
     "--overlap",
     default="24h",
     callback=_seconds,
     metavar="DURATION",
-    help="Time that clients have for each step of a change of the certificate authority.",
+    help="How long clients are given to pick up each step of a certificate authority rotation.",
 )
 @click.option(
     "--resync",
     default="30s",
     callback=_seconds,
     metavar="DURATION",
-    help="How often a cluster is checked while it is idle.",
+    help="How often to check an idle cluster.",
 )
 def operator_command(namespace: str, image_repository: str, **waits: float) -> None:
-    """Run the Kubernetes operator until SIGTERM or SIGINT.
+    """Run the Kubernetes operator.
 
-    It uses the service account of its pod, or else $KUBECONFIG.
+    The operator authenticates with its pod's service account if one is available, and uses $KUBECONFIG otherwise. It
+    runs until it receives SIGTERM or SIGINT.
     """
     try:
         from zetcd.operator.effects.loop import run  # noqa: PLC0415 - needs the extra
     except ModuleNotFoundError as error:
-        click.echo(f"zetcd operator needs {error.name}: pip install 'zetcd[operator]'", err=True)
+        click.echo(
+            f"zetcd operator requires {error.name}; install it with: pip install 'zetcd[operator]'",
+            err=True,
+        )
         sys.exit(ExitCode.FAILED)
     from zetcd.operator.world import Waits  # noqa: PLC0415
 

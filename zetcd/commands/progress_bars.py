@@ -1,4 +1,4 @@
-"""Shows the progress of work on a member's files."""
+"""Progress bars for operations on a member's files."""
 
 from __future__ import annotations
 
@@ -11,7 +11,7 @@ if TYPE_CHECKING:
 
 
 class ProgressBars:
-    """A progress bar on stderr, on terminals only."""
+    """Displays progress bars on stderr if it is a terminal."""
 
     def __init__(self) -> None:
         self._bar: ProgressBar | None = None
@@ -31,7 +31,7 @@ class ProgressBars:
             self._bar.stop()
 
     def note(self, what: str, done: int, total: int) -> None:
-        """Update the progress of the activity ``what``."""
+        """Update the progress bar labeled ``what``."""
         if self._bar is None:
             return
         if what not in self._tasks:

@@ -1,4 +1,4 @@
-"""The commands that set up a production cluster: ``init``, ``join``, ``grant``, ``renew`` and ``rotate``."""
+"""Commands for setting up a production cluster: ``init``, ``join``, ``grant``, ``renew`` and ``rotate``."""
 
 from __future__ import annotations
 
@@ -23,13 +23,13 @@ DIR_OPTION: Final = click.option(
     "--dir",
     "directory",
     type=_DIRECTORY,
-    help="Keep all of the member's files here, and use neither root nor systemd.",
+    help="Store all of the member's files in this directory, and run without root privileges or systemd.",
 )
 
 
 @contextmanager
 def on_host(directory: Path | None, *, is_dry_run: bool = False) -> Iterator[Host]:
-    """Yield the object that represents this host, and turn errors into a message and an exit code."""
+    """Yield the local `Host`. If an error occurs, print it and exit with the corresponding code."""
     from zetcd.setup.host import Host  # noqa: PLC0415
     from zetcd.setup.report import SetupError  # noqa: PLC0415
 
@@ -40,27 +40,34 @@ def on_host(directory: Path | None, *, is_dry_run: bool = False) -> Iterator[Hos
         click.echo(f"Error: {error}", err=True)
         sys.exit(error.code)
     if is_dry_run:
-        click.echo("This was a dry run: nothing was changed.")
+        click.echo("This was a dry run. No changes were made.")
 
 
 def _for_new_member(command: Callable[..., None]) -> Callable[..., None]:
-    """Add the options for a member's name and location, and pass them as the command's first two arguments."""
+    """Add the options that set a new member's name and location.
 
-    @click.option(
-        "--name", default="", help="Name of the member. Default: the machine's host name."
-    )
+    The decorated command receives a `Host` and a `Place` as its first two arguments.
+    """
+
+    @click.option("--name", default="", help="Member name. Default: this machine's host name.")
     @click.option(
         "--address",
         default="",
-        help="Host name or IP address at which others reach this machine. Default: its name or only address.",
+        help="Host name or IP address that other machines use to reach this one. Default: this machine's "
+        "host name, or its IP address if it has only one.",
     )
     @click.option(
         "--port",
         type=click.IntRange(1024, 65_532),
-        help="Port of the etcd API; the next three serve members, metrics and native clients. Default: 2379.",
+        help="Port for the etcd API. The next three ports are used for peers, metrics and native clients. "
+        "Default: 2379.",
     )
     @DIR_OPTION
-    @click.option("--dry-run", is_flag=True, help="Run the checks, and show what would change.")
+    @click.option(
+        "--dry-run",
+        is_flag=True,
+        help="Run the checks and show the planned changes without applying them.",
+    )
     @wraps(command)
     def placed(
         name: str,
@@ -82,13 +89,13 @@ def _for_new_member(command: Callable[..., None]) -> Callable[..., None]:
 @click.option(
     "--archive",
     metavar="URL",
-    help="An empty folder for backups, in an object store or on a disk that all members mount.",
+    help="Where to store backups. Must be an empty folder in an object store or on a disk mounted by all members.",
 )
 @click.option(
     "--restore",
     type=options.FILE,
     metavar="RECOVERY_FILE",
-    help="Bring a lost cluster back from its archive, with its users and keys.",
+    help="Restore a lost cluster from its archive, including its users and keys.",
 )
 @options.CLUSTER
 @options.TO_REVISION
@@ -105,8 +112,9 @@ def init_command(
 ) -> None:
     """Start a production cluster on this machine.
 
-    It has TLS, users, encrypted disks and an encrypted archive. Keep the file recovery.secret, which this command
-    writes, away from the cluster. If the command is interrupted, run it again.
+    The cluster is set up with TLS, user authentication, disk encryption and an encrypted archive. This command writes a
+    recovery.secret file. Store that file somewhere separate from the cluster. If the command is interrupted, run it
+    again.
     """
     from zetcd.setup import found  # noqa: PLC0415
 
@@ -116,21 +124,23 @@ def init_command(
             order = found.Restore(restore, archive or "", cluster, target)
             found.init_restored(host, place, order, progress)
     elif cluster or any(each is not None for each in points.values()):
-        raise click.UsageError("--cluster, --to-revision, --to-time and --to-mark need --restore")
+        raise click.UsageError(
+            "--cluster, --to-revision, --to-time and --to-mark require --restore"
+        )
     elif archive is None:
-        raise click.UsageError("name a place for backups, such as --archive s3://backups/zetcd")
+        raise click.UsageError("specify a backup location, such as --archive s3://backups/zetcd")
     else:
         found.init(host, place, archive)
 
 
 @click.command("join")
 @click.argument("secret_file", type=options.FILE)
-@click.option("--replace", default="", metavar="MEMBER", help="Take the place of this lost member.")
+@click.option("--replace", default="", metavar="MEMBER", help="Name of a lost member to replace.")
 @_for_new_member
 def join_command(host: Host, place: Place, secret_file: Path, replace: str) -> None:
     """Add this machine to a cluster.
 
-    SECRET_FILE is a copy of any member's join.secret. If the command is interrupted, run it again.
+    SECRET_FILE is a copy of the join.secret file from any existing member. If the command is interrupted, run it again.
     """
     from zetcd.setup.join import join  # noqa: PLC0415
 
@@ -140,26 +150,31 @@ def join_command(host: Host, place: Place, secret_file: Path, replace: str) -> N
 @click.command("grant")
 @click.argument("name")
 @click.option(
-    "--prefix", required=True, help="The keys that the application may use, such as /shop/."
+    "--prefix",
+    required=True,
+    help="Key prefix that the application is allowed to access, such as /shop/.",
 )
-@click.option("--read-only", is_flag=True, help="Give the application read access only.")
+@click.option("--read-only", is_flag=True, help="Grant the application read-only access.")
 @click.option(
     "--days",
     default=365,
     show_default=True,
     type=click.IntRange(1, 3650),
-    help="Lifetime of the application's certificate.",
+    help="Number of days for which the application's certificate is valid.",
 )
 @click.option(
-    "--out", type=_DIRECTORY, help="Directory for the application's credentials. Default: ./NAME."
+    "--out",
+    type=_DIRECTORY,
+    help="Directory to write the application's credentials to. Default: ./NAME.",
 )
 @DIR_OPTION
 def grant_command(
     name: str, *, prefix: str, read_only: bool, days: int, out: Path | None, directory: Path | None
 ) -> None:
-    """Give an application a user, a role and credentials.
+    """Create a user, role and credentials for an application.
 
-    Run it on a member that init or join has set up. Run it again to renew the certificate.
+    Run this command on a member that was set up with init or join. To renew the application's certificate, run the
+    command again.
     """
     with on_host(directory) as host:
         from zetcd.setup.grant import Grant, grant  # noqa: PLC0415
@@ -171,9 +186,9 @@ def grant_command(
 @click.command("renew")
 @DIR_OPTION
 def renew_command(directory: Path | None) -> None:
-    """Renew this member's certificates if they are due.
+    """Renew this member's certificates if renewal is due.
 
-    A timer runs it daily, and systemd runs it before each start of the member.
+    systemd runs this command automatically once a day, and also before each start of the member.
     """
     with on_host(directory) as host:
         from zetcd.setup.host import Busy  # noqa: PLC0415
@@ -183,9 +198,9 @@ def renew_command(directory: Path | None) -> None:
             with host.locked():
                 renew(host)
         except Busy:
-            # Do not wait for the other command, which renews the certificates itself. It may be waiting for the service
-            # start that ran this command.
-            click.echo("Another set-up command is running, so the renewal is left to it.")
+            # The command that holds the lock renews the certificates itself. Waiting for it could deadlock, because it
+            # may be waiting for the service to start, and this command runs as part of service startup.
+            click.echo("Another setup command is running and will take care of the renewal.")
 
 
 @click.command("rotate")
@@ -193,14 +208,17 @@ def renew_command(directory: Path | None) -> None:
 @click.argument("secret_file", type=options.FILE, required=False)
 @DIR_OPTION
 def rotate_command(step: str, secret_file: Path | None, directory: Path | None) -> None:
-    """Replace the cluster's authorities and keys.
+    """Rotate the cluster's certificate authorities and keys.
 
-    Run begin, switch and finish, each on one member after the other. The first member's begin makes the keys;
-    give the others its join.secret as SECRET_FILE. The step archive-credentials is independent of those: it takes
-    new credentials for the object store from the environment.
+    A rotation has three steps: begin, switch and finish. Run each step on every member, one member at a time, before
+    moving to the next step. Running begin on the first member generates the new keys. When you run begin on the
+    remaining members, pass the first member's join.secret as SECRET_FILE.
+
+    The archive-credentials step is independent of the other steps. It reads new object store credentials from the
+    environment.
     """
     if secret_file is not None and step != "begin":
-        raise click.UsageError("only the step begin takes a SECRET_FILE")
+        raise click.UsageError("SECRET_FILE can only be used with the begin step")
     with on_host(directory) as host, host.locked():
         from zetcd.setup import rotate  # noqa: PLC0415
         from zetcd.setup.secret import Stage  # noqa: PLC0415

@@ -1,6 +1,6 @@
-"""``zetcd status``: finds the nodes on this machine, and shows their processes and their cluster's health.
+"""The ``zetcd status`` command, which shows the processes of local nodes and the health of their cluster.
 
-A node is found by its runtime directory, which is derived from its configuration.
+Each node is located through its runtime directory, whose path is derived from the node's configuration.
 """
 
 from __future__ import annotations
@@ -26,23 +26,30 @@ if TYPE_CHECKING:
     from rich.console import RenderableType
     from rich.table import Table
 
-#: The minimum terminal width at which the table includes the details that the actors report.
+#: The minimum terminal width for including the actor details column in the table.
 _WIDE_COLUMNS: Final = 120
 _MIB: Final = 1024 * 1024
-#: The path of the configuration file that docs/operations.md uses.
+#: The standard configuration file path, as documented in docs/operations.md.
 _USUAL_CONFIG: Final = Path("/etc/zetcd/config.toml")
 _FILE: Final = click.Path(path_type=Path, dir_okay=False)
 
 
 @click.command("status")
 @click.argument("file", required=False, metavar="[CONFIG_FILE]", type=_FILE)
-@click.option("--config", "config_file", type=_FILE, help="The same as CONFIG_FILE.")
-@click.option("--data-dir", help="Data directory of a node that runs without a configuration.")
+@click.option(
+    "--config",
+    "config_file",
+    type=_FILE,
+    help="Path to the node's configuration file. Equivalent to CONFIG_FILE.",
+)
+@click.option(
+    "--data-dir", help="Data directory of a node that was started without a configuration file."
+)
 @click.option(
     "--dir",
     "directory",
     type=click.Path(path_type=Path, file_okay=False),
-    help="Directory of a local cluster.",
+    help="Directory containing a local cluster.",
 )
 @click.option(
     "-w", "--write-out", default="table", show_default=True, type=click.Choice(["table", "json"])
@@ -50,7 +57,8 @@ _FILE: Final = click.Path(path_type=Path, dir_okay=False)
 @click.option(
     "--check",
     is_flag=True,
-    help="Exit with 0 if healthy, 20 warning, 21 at risk, 22 writes do not work, 23 not known.",
+    help="Report cluster health in the exit code: 0 (healthy), 20 (warning), 21 (at risk), 22 (writes "
+    "unavailable) or 23 (unknown).",
 )
 def status_command(
     *,
@@ -61,14 +69,14 @@ def status_command(
     write_out: str,
     check: bool,
 ) -> None:
-    """Show the processes of running nodes, and the health of their cluster.
+    """Show node processes and cluster health.
 
-    CONFIG_FILE or --data-dir names one node, --dir a local cluster. Without them: ./default.zetcd if it exists,
-    else /etc/zetcd/config.toml if it exists, else every node that runs on this machine.
-    The exit code is 1 if a node is not running.
+    Use CONFIG_FILE or --data-dir to select one node, or --dir to select a local cluster. By default, the command looks
+    for ./default.zetcd and then for /etc/zetcd/config.toml. If neither exists, it shows all nodes running on this
+    machine. The exit code is 1 if any selected node is not running.
     """
     if sum(each is not None for each in (file, config_file, data_dir, directory)) > 1:
-        raise click.UsageError("use only one of CONFIG_FILE, --config, --data-dir and --dir")
+        raise click.UsageError("CONFIG_FILE, --config, --data-dir and --dir are mutually exclusive")
     try:
         replies = _replies(file or config_file, data_dir, directory)
     except ConfigError as error:
@@ -101,7 +109,7 @@ def _replies(file: Path | None, data_dir: str | None, directory: Path | None) ->
 
 
 def usual_replies(usual_config: Path) -> list[NodeReply]:
-    """Query the default nodes. This is used if the command line names no node."""
+    """Query the default nodes when no node is specified on the command line."""
     default = config_from_table({})
     if Path(default.data_dir).exists():
         return [ask(default)]
@@ -109,23 +117,26 @@ def usual_replies(usual_config: Path) -> list[NodeReply]:
         usual_config.read_bytes()
         return [ask(load_config(usual_config))]
     except FileNotFoundError:
-        reason = f"no node runs on this machine, and there is no {usual_config}"
+        reason = f"no node is running on this machine, and {usual_config} does not exist"
         unfound = NodeReply(default.name, None, f"{ask(default).reason}; {reason}")
     except OSError as error:
-        reason = f"cannot be read ({error.strerror}): run this as root, or as the member's user"
+        reason = (
+            f"cannot read the file ({error.strerror}); run this command as root or as the user that runs the "
+            "member"
+        )
         unfound = NodeReply(str(usual_config), None, reason)
     except ConfigError as error:
-        # A node may still be running, because its configuration may have been edited after it started.
+        # The node may be running anyway, since the file could have been edited after startup.
         unfound = NodeReply(str(usual_config), None, str(error))
     return ask_running() or [unfound]
 
 
 def _verdicts(replies: Sequence[NodeReply]) -> list[Verdict]:
-    """Return one verdict for each cluster."""
+    """Return one health verdict per cluster."""
     clusters: dict[str, list[Verdict]] = {}
     for _, status, _ in replies:
         if status is not None:
-            old = f"{status.name} runs zetcd {status.version}, which gives no verdict."
+            old = f"{status.name} is running zetcd {status.version}, which does not report cluster health."
             clusters.setdefault(status.cluster_id, []).append(status.verdict or unknown(old))
     return [most_informed(each) for each in clusters.values()]
 
@@ -133,38 +144,43 @@ def _verdicts(replies: Sequence[NodeReply]) -> list[Verdict]:
 def _show(replies: Sequence[NodeReply], verdicts: Sequence[Verdict]) -> None:
     from rich.console import Console  # noqa: PLC0415 - rich costs start-up time elsewhere
 
-    # Use a fixed width for a pipe, so that the facts are not cut off.
+    # Use a fixed width when output is piped, so that the actor details are not truncated.
     console = Console(width=None if sys.stdout.isatty() else 160)
     for reply in replies:
         if reply.status is not None:
             console.print(node_view(reply.status, console.width))
-    # Print the verdicts last, so that they stay on the screen.
+    # Print the health verdicts last, so that they do not scroll off the screen.
     for verdict in verdicts:
         click.echo(f"\n{verdict_text(verdict)}", nl=False)
 
 
 def local_configs(directory: Path) -> tuple[Config, ...]:
-    """Return the configurations of a local cluster, by node name.
+    """Return the configuration of each node in a local cluster, sorted by node name.
 
     Raises:
-        FileNotFoundError: there is none in ``directory``.
-        ConfigError: one of them is wrong.
+        FileNotFoundError: ``directory`` contains no node configurations.
+        ConfigError: a configuration file is invalid.
     """
     files = sorted(directory.glob("*/config.toml"), key=_node_order)
     if not files:
-        raise FileNotFoundError(f"no node below {directory}: expected {directory}/*/config.toml")
+        raise FileNotFoundError(
+            f"no nodes found in {directory}: expected {directory}/*/config.toml"
+        )
     return tuple(load_config(file) for file in files)
 
 
 def _node_order(file: Path) -> tuple[int, str]:
-    """Sort node10 after node9."""
+    """Return a sort key that orders nodes numerically, so that node10 comes after node9."""
     name = file.parent.name
     digits = name[len(name.rstrip("0123456789")) :]
     return int(digits or 0), name
 
 
 def to_json(replies: Sequence[NodeReply]) -> str:
-    """Return one JSON array: a `NodeStatus` per node, or its name with ``error``."""
+    """Return a JSON array with the `NodeStatus` of each node.
+
+    A node that is down is represented by its name and an ``error`` field instead.
+    """
     nodes: list[object] = [
         reply.status or {"name": reply.name, "state": "down", "error": reply.reason}
         for reply in replies
@@ -173,7 +189,7 @@ def to_json(replies: Sequence[NodeReply]) -> str:
 
 
 def node_view(status: NodeStatus, width: int) -> RenderableType:
-    """Render one node for a terminal of ``width`` columns."""
+    """Render a node's status for a terminal that is ``width`` columns wide."""
     if width >= _WIDE_COLUMNS:
         return node_table(status)
     from rich.console import Group  # noqa: PLC0415 - rich costs start-up time elsewhere
@@ -182,7 +198,7 @@ def node_view(status: NodeStatus, width: int) -> RenderableType:
 
 
 def node_table(status: NodeStatus, *, is_narrow: bool = False) -> Table:
-    """Return a table of a node's processes. The narrow form omits the borders and the actors' facts."""
+    """Return a table of a node's processes. The narrow layout omits borders and actor details."""
     from rich.markup import escape  # noqa: PLC0415 - as above
     from rich.table import Table  # noqa: PLC0415
 
@@ -209,7 +225,7 @@ def node_table(status: NodeStatus, *, is_narrow: bool = False) -> Table:
 
 
 def _archive_line(status: NodeStatus) -> str:
-    """Return a second line for the title, if the node has an archive."""
+    """Return the archive status line for the table title, or an empty string if the node has no archive."""
     found = status.archive
     if found is None:
         return ""
@@ -220,7 +236,7 @@ def _archive_line(status: NodeStatus) -> str:
 
 
 def _facts(status: NodeStatus) -> Table:
-    """Format each actor's facts, wrapping lines only between facts."""
+    """Format the key=value pairs that each actor reports, wrapping lines only between pairs."""
     from rich.markup import escape  # noqa: PLC0415 - as above
     from rich.table import Table  # noqa: PLC0415
 
@@ -245,7 +261,7 @@ def _cells(actor: ActorStatus) -> tuple[str, ...]:
         duration(actor.uptime_seconds),
         f"{actor.cpu_percent:.1f}",
         f"{actor.cpu_seconds:.1f}",
-        # Members before 0.3.0 report only their RSS.
+        # Versions before 0.3.0 report only RSS.
         f"{(actor.memory_bytes or actor.rss_bytes) / _MIB:.1f}",
         str(actor.fds),
         str(actor.threads),
@@ -255,7 +271,7 @@ def _cells(actor: ActorStatus) -> tuple[str, ...]:
 
 
 def duration(seconds: float) -> str:
-    """Return a time span in its two largest units, for example ``2m 5s``."""
+    """Format a duration using its two largest units, for example ``2m 5s``."""
     whole = int(seconds)
     for name, unit, small_name, small in (
         ("d", 86_400, "h", 3_600),

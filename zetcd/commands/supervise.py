@@ -1,12 +1,12 @@
-"""Starts the parts of a node in the right order, and determines its exit code.
+"""Starts a node's components in the correct order, and determines the node's exit code.
 
-    1  Create or verify the data directory, and lock it to exclude a second supervisor or an old actor.
-    2  Try the listen addresses, so that an error can name the URL.
-    3  Determine the node's identity. If a running cluster must be asked, a separate process does that.
-    4  Import everything, and fork the spawner before any ZeroMQ context exists.
+    1  Create or verify the data directory, and lock it to guard against a second supervisor or a leftover actor.
+    2  Check the listen addresses up front, so that any error message can include the URL.
+    3  Determine the node's identity. If this requires querying a running cluster, do so in a separate process.
+    4  Import all modules, and fork the spawner before any ZeroMQ context is created.
     5  Create the ZeroMQ context, the mailbox and the control socket, and run the supervisor's loop.
 
-A node refuses to run under `python -O`, because assertions protect the data.
+A node refuses to run under `python -O`, because it relies on assertions to protect data integrity.
 """
 
 from __future__ import annotations
@@ -70,34 +70,34 @@ from zetcd.supervisor import Supervisor, actor_addresses
 from zetcd.telemetry import etcd_lines
 from zetcd.telemetry import log as telemetry
 
-#: The number of file descriptors that an actor needs in addition to its client connections, with a margin.
+#: The number of file descriptors that an actor needs on top of its client connections, including a safety margin.
 _DESCRIPTORS_SPARE: Final = 200
 
 
 @dataclass(frozen=True, slots=True)
 class ActorProgram:
-    """The code that a node's actor processes run."""
+    """Defines the code that runs in a node's actor processes."""
 
-    #: Runs one actor in its process and returns the exit code.
+    #: The entry point for an actor process. Returns the exit code.
     run: Callable[[Config, Address, int], int]
     #: The modules to import before the first fork.
     modules: tuple[str, ...]
 
     def preload(self) -> None:
-        """Import everything the actors need, once for all of them."""
+        """Import the actors' modules once, so that all actors can share them."""
         for module in self.modules:
             import_module(module)
 
 
 class Ending(NamedTuple):
-    """How a node stopped."""
+    """Describes why a node stopped."""
 
     code: ExitCode
-    #: The signal that stopped the node; None if it stopped for another reason.
+    #: The signal that stopped the node, or None if it stopped for another reason.
     signal: signal.Signals | None
 
 
-#: The actors of zetcd.
+#: The program that runs the standard zetcd actors.
 ACTORS: Final = ActorProgram(run_actor, tuple(MODULES.values()))
 
 
@@ -108,7 +108,7 @@ def supervise(
     notify_socket: str = "",
     ignores_interrupt: bool = False,
 ) -> ExitCode:
-    """Run one node until it stops, and return the process's exit code. See `run_node` for the arguments."""
+    """Run a node until it stops, and return the process exit code. See `run_node` for the arguments."""
     return run_node(
         config,
         program=program,
@@ -126,15 +126,15 @@ def run_node(
     prepare: Callable[[Config], None] | None = None,
     warnings: Sequence[Problem] = (),
 ) -> Ending:
-    """Run one node until it stops, and return how it stopped.
+    """Run a node until it stops. Return its exit code and the signal that stopped it, if any.
 
     Args:
         config: the node's configuration.
-        program: what the actors run.
-        notify_socket: where a service manager listens for READY=1, or empty if there is none.
-        ignores_interrupt: leave SIGINT to the parent, which stops this node by SIGTERM.
-        prepare: called with the configuration before anything of the node is opened.
-        warnings: logged with those about the configuration.
+        program: the code that the actors run.
+        notify_socket: the socket on which the service manager expects READY=1, or empty if there is none.
+        ignores_interrupt: whether to ignore SIGINT and let the parent process stop this node with SIGTERM.
+        prepare: a callback that is passed the configuration before the node opens any of its resources.
+        warnings: additional warnings to log along with the configuration warnings.
     """
     require_asserts()
     began = time.monotonic() - process_age_seconds()
@@ -154,14 +154,16 @@ def run_node(
             setting="log-outputs",
             file=error.filename,
             error=error.strerror or str(error),
-            mend=f"create its directory, and let user {os.geteuid()} write there; or name another file",
+            mend=f"create the log directory and make it writable by user {os.geteuid()}, or specify a "
+            "different file",
         )
         return Ending(ExitCode.CONFIG, None)
     set_process_name(f"zetcd:{config.name}", f"zetcd: {config.name} supervisor")
     ending = Ending(ExitCode.FAILED, None)
     try:
         with stop_signals(ignores_interrupt=ignores_interrupt) as signals:
-            # Log the start only now, because a program that reads this line may send a signal immediately.
+            # Install the signal handlers before logging the startup message, because a program watching the log may
+            # send a signal as soon as the message appears.
             _log_start(config, warnings)
             _raise_descriptor_limit(config)
             if prepare is not None:
@@ -183,7 +185,7 @@ def run_node(
 
 
 def _raise_descriptor_limit(config: Config) -> None:
-    """Raise the limit on open files to the hard limit, and warn if clients may need more."""
+    """Raise the open file limit to the hard limit, and warn if it is too low for the maximum number of clients."""
     limit = raise_descriptor_limit()
     if limit < config.gateway.sessions_max + _DESCRIPTORS_SPARE:
         telemetry.get_logger().warning(
@@ -200,13 +202,13 @@ def _log_start(config: Config, warnings: Sequence[Problem]) -> None:
     if google_crc32c.implementation != "c":
         log.warning(
             "checksums are computed in Python, a thousand times slower: large writes will time out",
-            mend="use a system with glibc, or build google-crc32c with the C library crc32c",
+            mend="use a glibc-based system, or build google-crc32c against the crc32c C library",
         )
     if is_scheduling_forbidden():
         log.error(
             "a system call filter forbids calls that ZeroMQ and the actors make, so their processes will die",
             calls=["sched_setscheduler", "setpriority"],
-            mend="add this line to the unit: SystemCallFilter=sched_setscheduler setpriority",
+            mend="add this line to the systemd unit: SystemCallFilter=sched_setscheduler setpriority",
         )
     for each in (*config_warnings(config), *warnings):
         log.warning(
@@ -252,7 +254,7 @@ def _parts(config: Config) -> Parts:
 
 
 def _check_listening(config: Config) -> None:
-    """Refuse addresses that are not local or are already in use. Raises the errors of `check_listen_urls`."""
+    """Check that all listen addresses are local and not in use. See `check_listen_urls` for the errors raised."""
     native_urls = all_urls(config.listen_native_client_urls, config.gateway.native_processes)
     etcd_urls = [
         (key, url)

@@ -1,4 +1,7 @@
-"""``zetcd survivor``: shows the data that each member can recover, and which member should force a new cluster."""
+"""The ``zetcd survivor`` command.
+
+Shows how much data each member can recover, and recommends the member from which to force a new cluster.
+"""
 
 from __future__ import annotations
 
@@ -17,7 +20,7 @@ from zetcd.config import Config, config_from_table, load_config
 from zetcd.errors import ExitCode, InvalidArgument, ZetcdError
 from zetcd.messages.request_text import printable
 
-# `zetcd --help` loads this module, so the modules that read a member's files are imported when they are needed.
+# The modules that read a member's files are imported lazily, because `zetcd --help` loads this module.
 if TYPE_CHECKING:
     from zetcd.offline.candidates import Candidate, Candidates
 
@@ -30,25 +33,27 @@ _COLUMNS: Final = ("MEMBER", "STATE", "LAST ENTRY", "TERM", "RECOVERED FROM")
 @click.option(
     "--wal-dir",
     type=click.Path(exists=True, file_okay=False),
-    help="Directory of the log, if it is not in the data directory.",
+    help="Path to the write-ahead log directory, if it is outside the data directory.",
 )
 @click.option(
     "-w", "--write-out", default="table", show_default=True, type=click.Choice(["table", "json"])
 )
 def survivor_command(sources: tuple[Path, ...], wal_dir: str | None, write_out: str) -> None:
-    """Choose the member to continue from when the quorum is lost.
+    """Find the best member to recover from after losing quorum.
 
-    Run it before you stop any member; it changes nothing. Each of SOURCES is a configuration file, a data directory,
-    or a file NAME.json with the JSON that this command printed on another machine. The default is ./default.zetcd or
-    /etc/zetcd/config.toml. A running member also answers for the members that it reaches.
-    The exit code is 1 if no survivor is named.
+    Run this command before you stop any members. It does not modify anything. SOURCES can include configuration files,
+    data directories, and NAME.json files containing this command's JSON output from other machines. The default is
+    ./default.zetcd or /etc/zetcd/config.toml. A running member also reports on any other members that it can reach. The
+    exit code is 1 if no survivor is selected.
     """
     from zetcd.offline.candidates import merged  # noqa: PLC0415
 
     try:
         sources = sources or _usual_source()
         if wal_dir is not None and sum(each.is_dir() for each in sources) != 1:
-            raise click.UsageError("--wal-dir needs exactly one data directory among SOURCES")
+            raise click.UsageError(
+                "--wal-dir requires SOURCES to include exactly one data directory"
+            )
         with ProgressBars() as bars:
             found = merged([_read(each, wal_dir, bars) for each in sources])
     except (ZetcdError, OSError) as error:
@@ -66,7 +71,7 @@ def _usual_source() -> tuple[Path]:
         if each.exists():
             return (each,)
     raise click.UsageError(
-        f"there is no {_USUAL_SOURCES[-1]}: name a member's configuration file or data directory"
+        f"{_USUAL_SOURCES[-1]} does not exist; specify a member's configuration file or data directory"
     )
 
 
@@ -79,7 +84,7 @@ def _read(source: Path, wal_dir: str | None, bars: ProgressBars) -> Candidates:
         return msgspec.json.decode(source.read_bytes(), type=Candidates)
     except (msgspec.DecodeError, UnicodeDecodeError) as error:
         raise InvalidArgument(
-            f"{source} is not the output of zetcd survivor -w json: {error}"
+            f"{source} does not contain valid output from zetcd survivor -w json: {error}"
         ) from None
 
 
@@ -119,21 +124,33 @@ def _label(member: Candidate) -> str:
 
 def _conclusion(found: Candidates) -> Iterator[str]:
     if found.has_quorum:
-        yield "The cluster has a quorum, so it needs no survivor. See: zetcdctl status"
+        yield (
+            "The cluster still has a quorum, so there is no need to select a survivor. For details, run: "
+            "zetcdctl status"
+        )
         return
     unknown = [each for each in found.members if each.recoverable is None]
     if unknown or len(found.members) == 1:
         names = ", ".join(map(_label, unknown)) or "Other members"
-        yield f"{names} may have newer data. If such a member's disk is left, run this on its machine:"
+        yield (
+            f"{names} may have newer data. If any of these members still has its disk, run this on that member's "
+            "host:"
+        )
         yield "    zetcd survivor -w json > NAME.json"
-        yield "Then repeat this command with those files among its arguments."
+        yield "Then rerun this command, adding the resulting files as arguments."
         yield ""
     if found.survivor:
         yield from _advice(found.members[0])
     elif any(each.is_running for each in unknown):
-        yield "No survivor is named yet: a running member has not reported. It may still be reading its files."
+        yield (
+            "A survivor cannot be selected yet, because a running member has not reported its state. That "
+            "member may still be reading its files."
+        )
     else:
-        yield "No member in this table can recover anything. If no other is left, restore a backup."
+        yield (
+            "None of the listed members has any recoverable data. If there are no other members, restore from a "
+            "backup."
+        )
 
 
 def _advice(best: Candidate) -> Iterator[str]:
@@ -141,6 +158,6 @@ def _advice(best: Candidate) -> Iterator[str]:
     command = ["zetcdutl", "force-new-cluster", "--data-dir", best.data_dir or "DIRECTORY"]
     if best.wal_dir not in ("", f"{best.data_dir}/wal"):
         command += ["--wal-dir", best.wal_dir]
-    yield f"The best survivor is {_label(best)}. If the quorum is lost for good, stop all members."
-    yield "Then run this on the survivor's machine:"
+    yield f"The best survivor is {_label(best)}. If quorum is permanently lost, stop all members."
+    yield "Then run this on the survivor's host:"
     yield f"    {shlex.join(command)} --min-index {best.recoverable.index}"

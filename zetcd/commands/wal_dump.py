@@ -1,7 +1,7 @@
-"""``zetcd wal dump``: shows and verifies a log without changing it.
+"""The ``zetcd wal dump`` command, which prints and verifies a write-ahead log without modifying it.
 
-Works on a stopped member's log, on a copy, and on the log of a running member (whose last batch may
-look torn while it is being written). Never prints what clients stored, only sizes and counts.
+The command can read the log of a stopped or running member, or a copy of a log. On a running member, the last batch may
+appear torn because it is still being written. Client data is never printed, only sizes and counts.
 """
 
 from __future__ import annotations
@@ -16,7 +16,7 @@ import click
 from zetcd.errors import ExitCode, WalCorruption
 
 if TYPE_CHECKING:
-    # These are imported lazily at run time, so that `zetcd --help` does not load the log reader.
+    # At run time, these are imported lazily so that `zetcd --help` does not load the log reader.
     from zetcd.core.wal.log_index import LogIndex
     from zetcd.core.wal.record import Record
     from zetcd.core.wal.segment import SegmentHeader
@@ -28,14 +28,14 @@ _COLUMNS: Final = "{offset:>10} {batch:>8}  {kind:<10} {what}"
 
 @dataclass(frozen=True, slots=True)
 class Row:
-    """One item in the dump of a log."""
+    """A single item in a log dump."""
 
     kind: str
     #: Byte offset of the item's batch within its segment.
     offset: int = 0
     #: Sequence number of the item's batch, or 0 if it is not in a batch.
     batch: int = 0
-    #: The item's other fields, by name. Numbers are not formatted as text.
+    #: The item's remaining fields, keyed by name. Numeric values are kept as integers.
     facts: dict[str, int | str] = field(default_factory=dict)
 
     def text(self) -> str:
@@ -46,7 +46,7 @@ class Row:
         return _COLUMNS.format(offset=self.offset, batch=self.batch, kind=self.kind, what=what)
 
     def json(self) -> str:
-        """Format the row as one JSON object."""
+        """Format the row as a JSON object."""
         import msgspec  # noqa: PLC0415 - see the top
 
         place = {"offset": self.offset, "batch": self.batch} if self.batch else {}
@@ -68,10 +68,10 @@ def wal_group() -> None:
 def dump_command(
     context: click.Context, directory: str, *, is_json: bool, with_entries: bool
 ) -> None:
-    """Print and verify the log of a member.
+    """Print and verify a member's write-ahead log.
 
-    DIRECTORY is a data directory or its wal directory. The exit code is 4 if the log is corrupt.
-    A torn last batch is not corruption: the next start removes it.
+    DIRECTORY is either a data directory or its wal subdirectory. The exit code is 4 if the log is corrupt. A torn write
+    at the end of the log is not considered corruption, and is discarded the next time the member starts.
     """
     try:
         for row in dump_rows(log_directory(directory), with_entries=with_entries):
@@ -85,16 +85,16 @@ def dump_command(
 
 
 def log_directory(directory: str) -> str:
-    """Return the log's directory: ``directory`` itself, or ``wal`` below it."""
+    """Return the ``wal`` subdirectory of ``directory`` if it exists, or ``directory`` itself otherwise."""
     below = Path(directory) / "wal"
     return str(below if below.is_dir() else Path(directory))
 
 
 def dump_rows(directory: str, *, with_entries: bool) -> Iterator[Row]:
-    """Yield a row for everything in the log, then a summary.
+    """Yield a row for each item in the log, followed by a summary row.
 
     Raises:
-        WalCorruption: the log is damaged. All rows before the damage have been yielded.
+        WalCorruption: the log is corrupt. All rows up to the point of corruption are yielded first.
     """
     from zetcd.runtime.files.durable import OSFileSystem  # noqa: PLC0415 - see the top
     from zetcd.runtime.files.log_scan import Gap, LogScan, SegmentBegin, SegmentEnd  # noqa: PLC0415
@@ -116,7 +116,7 @@ def dump_rows(directory: str, *, with_entries: bool) -> Iterator[Row]:
 
 
 class _Replay:
-    """Replays the log as recovery does, in order to verify and summarize it."""
+    """Verifies and summarizes the log by replaying it in the same way as recovery."""
 
     def __init__(self, scan: LogScan) -> None:
         self._scan = scan
@@ -140,7 +140,7 @@ class _Replay:
         """Replay a batch."""
         from zetcd.core.wal.log_index import Location  # noqa: PLC0415 - see the top
 
-        assert self._index is not None, "a batch is in a segment"
+        assert self._index is not None, "a batch must belong to a segment"
         header = found.batch.header
         location = Location(self._segment, header.offset)
         try:
@@ -243,7 +243,7 @@ def _record_rows(record: Record, offset: int, batch: int, with_entries: bool) ->
 
 
 def _entry_facts(entry: LogEntry) -> dict[str, int | str]:
-    """Describe an entry without showing what it stores."""
+    """Return a log entry's metadata, without exposing any client data."""
     from zetcd.common.keys.encryption import key_name, key_of  # noqa: PLC0415 - see the top
     from zetcd.messages.codec import DECODE_ERRORS, decoder_of  # noqa: PLC0415
     from zetcd.messages.node import RawProposalBatch  # noqa: PLC0415

@@ -1,1 +1,1 @@
-"""Small building blocks that any layer may use. They import nothing else of zetcd but its errors."""
+"""Small utilities that any layer can use. They import nothing from zetcd except the error types."""

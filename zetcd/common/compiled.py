@@ -6,7 +6,7 @@ from importlib.util import find_spec
 
 
 def is_compiled() -> bool:
-    """Return whether the hot modules are compiled. Either all of them are, or none is."""
+    """Return whether the performance-critical modules are compiled. They are always compiled as a group."""
     found = find_spec("zetcd.core.raft.raft")
     assert found is not None
     assert found.origin is not None
@@ -14,5 +14,5 @@ def is_compiled() -> bool:
 
 
 def kind_of_modules() -> str:
-    """Return a description of whether the busiest modules are compiled."""
+    """Return "compiled" or "interpreted", depending on how the performance-critical modules were built."""
     return "compiled" if is_compiled() else "interpreted"

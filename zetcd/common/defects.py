@@ -1,6 +1,7 @@
-"""Keeps an unexpected exception within the connection or call that caused it.
+"""Confines the effects of an unexpected exception to the connection or call that triggered it.
 
-Code that works for one client catches `Exception`, passes it to `Defects.contain`, and ends that connection or call:
+Code that serves a single client catches `Exception`, passes it to `Defects.contain`, and then closes the connection or
+fails the call:
 
     try:
         ...
@@ -8,7 +9,8 @@ Code that works for one client catches `Exception`, passes it to `Defects.contai
         failure = defects.contain("a handshake", error)
         ...
 
-Code that serves all clients or the cluster never does this, so a defect there ends the actor.
+Code that serves all clients or the cluster as a whole never catches unexpected exceptions, so a bug in that code
+terminates the actor.
 """
 
 from __future__ import annotations
@@ -31,22 +33,32 @@ def _report_nothing(_what: str, _error: Exception) -> None:
 
 
 class Defects:
-    """Isolates the unexpected exceptions of one process. Without arguments it re-raises all of them, for tests."""
+    """Isolates unexpected exceptions within a process.
+
+    With the default arguments, which are meant for tests, every exception is re-raised.
+    """
 
     def __init__(
         self, report: Report = _report_nothing, is_fatal: Callable[[Exception], bool] = _always
     ) -> None:
-        """Report each defect once. An exception still ends the process if ``is_fatal`` returns true for it."""
+        """Set the callbacks that report and classify exceptions.
+
+        ``report`` is called once per distinct defect. If ``is_fatal`` returns true for an exception, the exception
+        still terminates the process.
+        """
         self._report = report
         self._is_fatal = is_fatal
-        #: The type, file and line of each reported defect. Clients cannot grow this set without bound, because the
-        #: program has a finite number of lines.
+        #: The exception type, file and line number of each reported defect. Clients cannot make this set grow without
+        #: bound, because the program has a finite number of lines.
         self._reported: set[tuple[type[Exception], str, int]] = set()
-        #: The number of contained exceptions, including repeated ones.
+        #: The total number of exceptions that have been isolated, including repeats.
         self.count = 0
 
     def contain(self, what: str, error: Exception) -> UnknownError:
-        """Record that ``what`` failed, and return the error for the client. Re-raise ``error`` if it is fatal."""
+        """Record that the operation ``what`` failed, and return the error to send to the client.
+
+        If ``error`` is fatal, re-raise it instead.
+        """
         if self._is_fatal(error):
             raise error
         self.count += 1

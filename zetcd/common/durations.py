@@ -1,4 +1,4 @@
-"""Parses durations in Go's notation, as used by etcd's flags and settings and by etcdctl."""
+"""Parses Go-style durations, as used by etcdctl and by etcd's flags and settings."""
 
 from __future__ import annotations
 
@@ -10,10 +10,10 @@ _PART: Final = re.compile(r"(\d+(?:\.\d*)?|\.\d+)(ns|us|ms|s|m|h)")
 
 
 def parse_duration(text: str) -> float:
-    """Parse a duration such as ``100ms``, ``5m`` or ``1h30m`` as seconds. ``0`` needs no unit.
+    """Convert a duration such as ``100ms``, ``5m`` or ``1h30m`` to seconds. The unit is optional for ``0``.
 
     Raises:
-        ValueError: the text is not a duration.
+        ValueError: the text is not a valid duration.
     """
     # Go accepts both the micro sign and the Greek letter mu.
     rest = text.replace("µ", "u").replace("μ", "u")
@@ -22,5 +22,5 @@ def parse_duration(text: str) -> float:
         seconds += float(part[1]) * UNIT_SECONDS[part[2]]
         position = part.end()
     if text != "0" and (not text or position < len(text)):
-        raise ValueError(f"{text!r} is not a duration")
+        raise ValueError(f"{text!r} is not a valid duration")
     return seconds

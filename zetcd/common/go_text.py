@@ -1,4 +1,4 @@
-r"""Formats and parses strings, numbers, durations, sizes and errors as Go's standard library does.
+r"""Go-compatible formatting and parsing of strings, numbers, durations, sizes and errors.
 
 >>> quote(b"a\n\xff\x00"), unquote('"a\\n\\xff\\x00"')
 ('"a\\n\\xff\\x00"', b'a\n\xff\x00')
@@ -40,18 +40,18 @@ _ESCAPE: Final = re.compile(
     r"""|u(?P<short>[0-9A-Fa-f]{4})|U(?P<long>[0-9A-Fa-f]{8}))"""
 )
 _NUMBER: Final = {10: re.compile(r"[+-]?[0-9]+"), 16: re.compile(r"[+-]?[0-9A-Fa-f]+")}
-#: The maximum length of a number, including leading zeros.
+#: The maximum number of characters in a numeric string, including leading zeros.
 _DIGITS_MAX: Final = 100
 _SIZES: Final = ("B", "kB", "MB", "GB", "TB", "PB", "EB")
 
 
 def text_bytes(text: str) -> bytes:
-    """Convert text from the command line or from the input back to its bytes."""
+    """Convert text from the command line or stdin back to the original bytes."""
     return text.encode("utf-8", "surrogateescape")
 
 
 def quote(value: bytes | str) -> str:
-    """Return ``value`` as Go's ``%q`` prints it."""
+    """Quote ``value`` the way Go's ``%q`` verb does."""
     text = value if isinstance(value, str) else value.decode("utf-8", "surrogateescape")
     return '"' + "".join(map(_quoted, text)) + '"'
 
@@ -63,7 +63,7 @@ def _quoted(character: str) -> str:
     if character.isprintable():
         return character
     code = ord(character)
-    if 0xDC80 <= code <= 0xDCFF:  # A byte that is no part of any UTF-8 character.
+    if 0xDC80 <= code <= 0xDCFF:  # A byte that is not valid UTF-8.
         return f"\\x{code - 0xDC00:02x}"
     if code < 0x80:
         return f"\\x{code:02x}"
@@ -71,7 +71,7 @@ def _quoted(character: str) -> str:
 
 
 def unquote(text: str) -> bytes:
-    """Return the value of a Go string literal, in double quotes or back quotes.
+    """Parse a Go string literal enclosed in double quotes or backquotes.
 
     Raises:
         ValueError: the text is not a valid quoted string.
@@ -109,11 +109,11 @@ def _unescaped(match: re.Match[str]) -> bytes:
     if match["octal"]:
         value = int(match["octal"], 8)
         if value > 255:
-            raise ValueError(f"{match[0]} is no byte")
+            raise ValueError(f"octal escape {match[0]} is out of range for a byte")
         return bytes((value,))
     code = int(match["short"] or match["long"], 16)
     if code > 0x10FFFF or 0xD800 <= code <= 0xDFFF:
-        raise ValueError(f"{match[0]} is no character")
+        raise ValueError(f"{match[0]} is not a valid Unicode character")
     return chr(code).encode()
 
 
@@ -121,21 +121,22 @@ def parse_int(text: str, base: int = 10) -> int:
     """Parse a signed 64-bit integer.
 
     Raises:
-        ValueError: the text is not a valid integer. The message is that of Go's ``strconv.ParseInt``.
+        ValueError: the text is not a valid integer. The message matches the one from Go's ``strconv.ParseInt``.
     """
     return _parsed("ParseInt", text, base, low=-(1 << 63), high=(1 << 63) - 1)
 
 
 def parse_uint(text: str, base: int = 10) -> int:
-    """Parse an unsigned 64-bit integer, with the same errors as `parse_int`."""
+    """Parse an unsigned 64-bit integer, raising the same errors as `parse_int`."""
     return _parsed("ParseUint", text, base, low=0, high=(1 << 64) - 1)
 
 
 def _parsed(function: str, text: str, base: int, *, low: int, high: int) -> int:
-    # Python's int would also take blanks, underscores and digits of other scripts.
+    # Check the syntax first, because int() also accepts whitespace, underscores and non-ASCII digits.
     reason = "invalid syntax"
     if _NUMBER[base].fullmatch(text) and not (low == 0 and text[0] in "+-"):
-        # Longer numbers are out of range, and int() would reject thousands of digits with its own message.
+        # Treat overlong numbers as out of range. Given thousands of digits, int() would fail with a different error
+        # message.
         number = int(text, base) if len(text) <= _DIGITS_MAX else high + 1
         if low <= number <= high:
             return number
@@ -144,7 +145,7 @@ def _parsed(function: str, text: str, base: int, *, low: int, high: int) -> int:
 
 
 def parse_duration(text: str) -> float:
-    """Parse a Go duration such as ``1m30s``, and return it in seconds.
+    """Convert a Go duration such as ``1m30s`` to seconds.
 
     Raises:
         ValueError: the text is not a valid duration.
@@ -156,7 +157,7 @@ def parse_duration(text: str) -> float:
 
 
 def duration_text(seconds: float) -> str:
-    """Return a duration as Go prints it, for example ``1.5ms`` or ``2m3.5s``."""
+    """Format a duration the way Go does, for example ``1.5ms`` or ``2m3.5s``."""
     nanoseconds = round(seconds * 1e9)
     if nanoseconds < 1_000_000_000:
         for unit, size in (("ms", 1_000_000), ("µs", 1_000), ("ns", 1)):
@@ -177,7 +178,7 @@ def _trimmed(number: float) -> str:
 
 
 def size_text(size: int) -> str:
-    """Return a number of bytes as etcdctl prints it, for example ``20 kB``."""
+    """Format a byte count the way etcdctl does, for example ``20 kB``."""
     if size < 10:
         return f"{size} B"
     value, power = float(size), 0
@@ -192,8 +193,8 @@ def os_error_text(error: OSError, call: str = "") -> str:
     """Format an OS error as Go does, for example ``open x: no such file or directory``.
 
     Args:
-        error: The error. Its file name is included if it has one.
-        call: The system call that failed, or empty if that is unknown.
+        error: The error to format. Its file name, if any, is included in the result.
+        call: The name of the system call that failed, or an empty string if unknown.
     """
     if error.strerror is None:
         return str(error)

@@ -1,9 +1,9 @@
-"""Resolves host names in threads, because a name server may never answer.
+"""Resolves host names in background threads, because a name server might never respond.
 
-ZeroMQ would look names up in the thread that carries every connection of a process, heartbeats included. So ZeroMQ
-is given only addresses, which come from this module.
+ZeroMQ resolves names in the same thread that handles all of a process's connections, including heartbeats. To avoid
+blocking that thread, names are resolved here and only IP addresses are passed to ZeroMQ.
 
-Invariant: a lookup that hangs affects only its own name, and blocks no caller.
+Invariant: a hung lookup never blocks the caller or affects lookups of other names.
 """
 
 from __future__ import annotations
@@ -16,29 +16,30 @@ from collections import deque
 from collections.abc import Callable, Sequence
 from typing import Final, NamedTuple
 
-#: The limit on concurrent lookups, including those that hang.
+#: The maximum number of concurrent lookups, including hung ones.
 _LOOKUPS_MAX: Final = 256
-#: The limit on concurrent lookups of one name. A resolver retries an unresponsive name server only after 5 s, so a new
-#: lookup is started every second. An answer then arrives within a second of the server's recovery.
+#: The maximum number of concurrent lookups for a single name. The resolver waits 5 s before retrying an unresponsive
+#: name server, so a new lookup is started every second. That way, the name resolves within a second after the server
+#: recovers.
 _LOOKUPS_OF_NAME_MAX: Final = 5
-#: The number of names whose addresses are cached.
+#: The maximum number of names in the address cache.
 _KNOWN_MAX: Final = 256
 
 Resolve = Callable[[str], tuple[str, ...]]
 
 
 class NameAnswer(NamedTuple):
-    """The result of one lookup."""
+    """The result of a host name lookup."""
 
     name: str
-    #: The addresses; empty if the name is unknown or the name servers do not answer.
+    #: The resolved addresses. Empty if the name is unknown or the name servers did not respond.
     addresses: tuple[str, ...]
-    #: Why there are no addresses.
+    #: The error message if the lookup failed.
     error: str = ""
 
 
 def is_address(host: str) -> bool:
-    """Return whether a host is an IP address, which needs no lookup."""
+    """Return whether ``host`` is an IP address, in which case it does not need to be resolved."""
     try:
         ipaddress.ip_address(host)
     except ValueError:
@@ -57,15 +58,17 @@ def plain_address(address: str) -> str:
 
 
 def shown_address(peer: Sequence[object]) -> str:
-    """Return the address of a connecting client, as Go writes it."""
+    """Format a client's remote address the way Go does."""
     return f"{in_url(plain_address(str(peer[0])))}:{peer[1]}"
 
 
 def socket_address(host: str, port: int) -> tuple[socket.AddressFamily, tuple[object, ...]]:
-    """Return the socket address of a host, including any zone such as ``%eth0``. ``localhost`` is 127.0.0.1.
+    """Return the socket address for a host, including any zone such as ``%eth0``.
+
+    ``localhost`` is treated as 127.0.0.1.
 
     Raises:
-        OSError: the host is a name, or there is no such zone.
+        OSError: the host is not an IP address, or the zone does not exist.
     """
     host = "127.0.0.1" if host == "localhost" else host
     flags = socket.AI_NUMERICHOST
@@ -74,44 +77,45 @@ def socket_address(host: str, port: int) -> tuple[socket.AddressFamily, tuple[ob
 
 
 def look_up(name: str) -> tuple[str, ...]:
-    """Return the addresses of a host, IPv4 first. This may block for a long time.
+    """Resolve a host name and return its addresses, IPv4 first. This may block for a long time.
 
-    IPv4 comes first because servers on ``localhost`` listen at 127.0.0.1.
+    IPv4 addresses come first because servers bound to ``localhost`` listen on 127.0.0.1.
 
     Raises:
-        OSError: the host has no address, or the name servers do not answer.
+        OSError: the host has no addresses, or the name servers did not respond.
     """
     try:
         found = socket.getaddrinfo(name, None, type=socket.SOCK_STREAM)
     except ValueError as error:
-        raise OSError(f"it is not a host name: {error}") from error
+        raise OSError(f"invalid host name: {error}") from error
     ordered = sorted(found, key=lambda each: each[0] != socket.AF_INET)
     return tuple(dict.fromkeys(str(each[4][0]) for each in ordered))
 
 
 class NameLookups:
-    """Runs each lookup in its own thread. Call its methods from a single thread."""
+    """Runs each lookup in a separate thread. The methods of this class must be called from a single thread."""
 
     def __init__(self, resolve: Resolve = look_up) -> None:
         self._resolve = resolve
-        #: For each name, the sequence numbers of its running lookups, oldest first. Outdated lookups are omitted.
+        #: Maps each name to the sequence numbers of its pending lookups, oldest first. Superseded lookups are not
+        #: included.
         self._running: dict[str, list[int]] = {}
         self._threads_count = 0
         self._last_number = 0
         self._answers: deque[NameAnswer] = deque()
-        #: The last addresses found for each name, however old they are.
+        #: The most recently resolved addresses for each name, regardless of their age.
         self.known: dict[str, tuple[str, ...]] = {}
         self._descriptor = os.eventfd(0, os.EFD_NONBLOCK | os.EFD_CLOEXEC)
-        #: Guards the descriptor and the table of running lookups.
+        #: Protects the file descriptor and the table of pending lookups.
         self._lock = threading.Lock()
         self._is_closed = False
 
     def fileno(self) -> int:
-        """Return a descriptor that is readable while there are `answers`."""
+        """Return a file descriptor that is readable whenever `answers` has results to return."""
         return self._descriptor
 
     def start(self, name: str) -> None:
-        """Start resolving a name, unless too many lookups of that name are still running."""
+        """Start resolving a name, unless too many lookups for it are already in progress."""
         with self._lock:
             running = self._running.get(name, [])
             if len(running) >= _LOOKUPS_OF_NAME_MAX or self._threads_count >= _LOOKUPS_MAX:
@@ -130,7 +134,7 @@ class NameLookups:
         try:
             thread.start()
         except RuntimeError as error:
-            # The user's thread limit has been reached.
+            # The per-user thread limit has been reached.
             self._take(self._last_number, NameAnswer(name, (), str(error)))
 
     def _look_up(self, name: str, number: int) -> None:
@@ -141,13 +145,13 @@ class NameLookups:
         self._take(number, answer)
 
     def _take(self, number: int, answer: NameAnswer) -> None:
-        """Keep the result of a finished lookup, unless it is outdated."""
+        """Queue the result of a completed lookup, unless a newer lookup has superseded it."""
         name = answer.name
         with self._lock:
             self._threads_count -= 1
             running = self._running.get(name, [])
             if number not in running or self._is_closed:
-                # A later lookup finished first, or this object was closed.
+                # Discard the result, because a newer lookup finished first or this object has been closed.
                 return
             self._running[name] = [each for each in running if each > number]
             if not self._running[name]:
@@ -156,7 +160,7 @@ class NameLookups:
             os.eventfd_write(self._descriptor, 1)
 
     def answers(self) -> list[NameAnswer]:
-        """Return the results that have arrived since the last call."""
+        """Return the results of the lookups that have completed since the last call."""
         try:
             os.eventfd_read(self._descriptor)
         except BlockingIOError:
@@ -174,7 +178,7 @@ class NameLookups:
         self.known[answer.name] = answer.addresses
 
     def close(self) -> None:
-        """Close the descriptor; lookups that hang finish later, and their results are dropped."""
+        """Close the file descriptor. Pending lookups are left to finish, and their results are discarded."""
         with self._lock:
             self._is_closed = True
             os.close(self._descriptor)

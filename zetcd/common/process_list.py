@@ -1,4 +1,4 @@
-"""Reads a process's status fields, and sets the command line that the process list shows for this process.
+"""Reads process status fields, and changes how the current process appears in the process list.
 
 Linux only.
 """
@@ -10,20 +10,22 @@ import ctypes
 from pathlib import Path
 from typing import Final
 
-#: Positions of arg_start and arg_end in `stat_fields`.
+#: The positions of arg_start and arg_end in the list returned by `stat_fields`.
 _ARGUMENT_FIELDS: Final = slice(45, 47)
 
 
 def stat_fields(pid: int | str = "self") -> list[bytes]:
-    """Return the fields of ``/proc/<pid>/stat`` after the command's closing bracket."""
+    """Return the fields of ``/proc/<pid>/stat`` that follow the parenthesized command name."""
     return Path(f"/proc/{pid}/stat").read_bytes().rpartition(b")")[2].split()
 
 
 def show_command_line(text: str) -> None:
-    """Show ``text`` as the command line, cut to the length of the original one. Never fails.
+    """Replace the command line shown in the process list with ``text``.
 
-    This overwrites the memory from which the kernel reads ``/proc/<pid>/cmdline``. ``sys.argv`` is a copy, and so does
-    not change.
+    The text is truncated to the length of the original command line. Errors are ignored.
+
+    This function overwrites the memory that the kernel exposes as ``/proc/<pid>/cmdline``. ``sys.argv`` is a copy and
+    is not affected.
     """
     with contextlib.suppress(OSError, ValueError):
         start, end = map(int, stat_fields()[_ARGUMENT_FIELDS])

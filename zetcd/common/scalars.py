@@ -1,22 +1,22 @@
-"""Type aliases for zetcd's integers."""
+"""Type aliases for the integer types used throughout zetcd."""
 
 from __future__ import annotations
 
 from typing import TypeAlias
 
-#: Leader epoch (Raft §5.1).
+#: An election term (Raft §5.1).
 Term: TypeAlias = int
-#: Position in the log, from 1.
+#: The position of an entry in the log, starting at 1.
 Index: TypeAlias = int
-#: MVCC main revision.
+#: The main component of an MVCC revision.
 Revision: TypeAlias = int
-#: 64-bit member id, or 0 if there is none.
+#: A 64-bit member id, where 0 means no member.
 NodeID: TypeAlias = int
-#: Signed 64-bit lease id, or 0 if there is none.
+#: A signed 64-bit lease id, where 0 means no lease.
 LeaseID: TypeAlias = int
-#: Watcher id within a stream.
+#: Identifies a watcher within its watch stream.
 WatchID: TypeAlias = int
-#: Logical clock steps of raft.
+#: A number of ticks of Raft's logical clock.
 Ticks: TypeAlias = int
-#: An id that the requester chooses, and that the response echoes.
+#: An id chosen by the sender of a request and echoed in the response.
 RequestID: TypeAlias = int

@@ -1,4 +1,4 @@
-"""Limits a rate and allows a short burst."""
+"""A token bucket rate limiter that allows short bursts."""
 
 from __future__ import annotations
 
@@ -12,8 +12,8 @@ class TokenBucket:
         self.per_second = float(per_second)
         self._burst = float(burst)
         self._filled_at = now
-        #: The number of tokens at the last `fill`. The owner may change it, even to below zero, which later fills make
-        #: up.
+        #: The token count as of the last call to `fill`. Callers may modify it and even make it negative, in which case
+        #: later refills pay off the deficit.
         self.tokens = float(burst)
 
     def fill(self, now: float) -> None:
@@ -23,7 +23,7 @@ class TokenBucket:
         self.tokens = min(filled, self._burst)
 
     def spend(self, count: float, now: float) -> bool:
-        """Take ``count`` tokens, or return False if there are too few."""
+        """Consume ``count`` tokens, or return False if not enough are available."""
         self.fill(now)
         if self.tokens < count:
             return False

@@ -1,4 +1,4 @@
-"""The protobuf wire format: varints and message fields."""
+"""Encodes and decodes varints and message fields in the protobuf wire format."""
 
 from __future__ import annotations
 
@@ -9,14 +9,14 @@ _LAST: Final = tuple([bytes((bits,)) for bits in range(0x80)])
 #: The lookup table for the continuation bytes of a varint.
 _MORE: Final = tuple([bytes((bits | 0x80,)) for bits in range(0x80)])
 
-#: The wire types, which are the low three bits of a field's tag.
+#: The protobuf wire types, stored in the low three bits of a field's tag.
 VARINT: Final = 0
 _FIXED64: Final = 1
 LENGTH_DELIMITED: Final = 2
 _FIXED32: Final = 5
 _MASK64: Final = 2**64 - 1
 _SIGN64: Final = 2**63
-#: The bit shift of the last byte of a ten-byte varint.
+#: The bit offset of the last byte in a maximum-length (10-byte) varint.
 _SHIFT_MAX: Final = 63
 
 
@@ -34,7 +34,7 @@ def varint(value: int) -> bytes:
 
 
 def number_field(field: int, value: int) -> bytes:
-    """Encode an integer field, which may be negative. A value of 0 is omitted."""
+    """Encode an integer field. Negative values are allowed, and the field is omitted if the value is 0."""
     if not value:
         return b""
     return varint(field << 3 | VARINT) + varint(value if value > 0 else value & _MASK64)
@@ -51,7 +51,7 @@ def signed(value: int) -> int:
 
 
 def read_varint(content: bytes, offset: int) -> tuple[int, int]:
-    """Return the varint at ``offset``, and the offset after it.
+    """Decode the varint at ``offset``, and return its value and the offset of the next byte.
 
     Raises:
         ValueError: the varint is truncated or too long.
@@ -64,13 +64,13 @@ def read_varint(content: bytes, offset: int) -> tuple[int, int]:
         if not byte & 0x80:
             return value & _MASK64, offset
         shift += 7
-    raise ValueError("a number is cut off")
+    raise ValueError("truncated varint")
 
 
 def read_fields(content: bytes) -> list[tuple[int, int | bytes]]:
-    """Return a message's fields in order, as pairs of field number and value (an integer or bytes).
+    """Decode a message into an ordered list of (field number, value) pairs. Values are integers or bytes.
 
-    Fixed-length fields are skipped, because etcd's messages have none.
+    Fixed-length fields are skipped, because etcd's messages do not use them.
 
     Raises:
         ValueError: the message is malformed.
@@ -84,7 +84,7 @@ def read_fields(content: bytes) -> list[tuple[int, int | bytes]]:
             tag, offset = read_varint(content, offset - 1)
         kind = tag & 7
         if kind in (VARINT, LENGTH_DELIMITED):
-            # Most varints are one byte long. Reading those inline halves the time to decode a long list.
+            # Most varints are a single byte. Decoding those inline halves the time it takes to decode a long list.
             value = content[offset] if offset < end else 0x80
             offset += 1
             if value >= 0x80:
@@ -97,7 +97,7 @@ def read_fields(content: bytes) -> list[tuple[int, int | bytes]]:
         elif kind in (_FIXED64, _FIXED32):
             offset += 8 if kind == _FIXED64 else 4
         else:
-            raise ValueError(f"a field of kind {kind}")
+            raise ValueError(f"unsupported wire type {kind}")
     if offset != end:
-        raise ValueError("a message is cut off")
+        raise ValueError("truncated message")
     return fields

@@ -1,1 +1,4 @@
-"""Code that exists only for earlier releases. Each module states its reason, and when it can be removed."""
+"""Code for backward compatibility with earlier releases.
+
+Each module explains why it is needed and when it can be removed.
+"""

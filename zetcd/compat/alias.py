@@ -1,7 +1,7 @@
-"""Loads the modules that are listed in `zetcd.compat.imports`.
+"""Loads the moved and split modules listed in `zetcd.compat.imports`.
 
-Nothing may be imported while a spec is being found. Python holds its global import lock then, so waiting for a module
-that another thread is loading would deadlock.
+The code that finds a module spec must not import anything. Python holds the global import lock during the search, so
+waiting for a module that another thread is loading would cause a deadlock.
 """
 
 from __future__ import annotations
@@ -18,7 +18,7 @@ if TYPE_CHECKING:
 
 
 def alias_spec(name: str, current: str) -> ModuleSpec | None:
-    """Return a spec that makes ``name`` an alias of the module ``current``, or None if that does not exist."""
+    """Return a spec that makes ``name`` an alias for module ``current``, or None if there is no such module."""
     real = _find_without_import(current)
     if real is None:
         return None
@@ -36,7 +36,7 @@ def _find_without_import(name: str) -> ModuleSpec | None:
 
 
 def split_spec(name: str, path: Sequence[str] | None, heirs: Sequence[str]) -> ModuleSpec | None:
-    """Return a module's ordinary spec, extended so that missing names are looked up in ``heirs``."""
+    """Return a module's regular spec, patched to look up missing attributes in the ``heirs`` modules."""
     spec = PathFinder.find_spec(name, path)
     if spec is None:
         return None
@@ -59,24 +59,27 @@ def split_spec(name: str, path: Sequence[str] | None, heirs: Sequence[str]) -> M
 
 
 class _Alias:
-    """An import loader. It does not extend importlib.abc.Loader, which is slow to import."""
+    """The loader for module aliases. It does not subclass importlib.abc.Loader, which is slow to import."""
 
     def __init__(self, real: ModuleSpec) -> None:
         self._real = real
 
     def create_module(self, spec: ModuleSpec) -> ModuleType:
-        """Return a placeholder that forwards to the real module, because a concurrent import may receive it."""
+        """Return a placeholder module that forwards attribute access to the real module.
+
+        Forwarding is necessary because a concurrent import may receive the placeholder.
+        """
         real = import_module(self._real.name)
         placeholder = type(sys)(spec.name)
         vars(placeholder)["__getattr__"] = lambda attribute: getattr(real, attribute)
         return placeholder
 
     def exec_module(self, module: ModuleType) -> None:
-        # An import returns whatever sys.modules holds after this call.
+        # The import system returns whichever module is in sys.modules after this method finishes.
         sys.modules[module.__name__] = sys.modules[self._real.name]
 
     def get_code(self, name: str) -> CodeType | None:
-        """Return the code that ``python -m`` runs."""
+        """Return the real module's code object, so that ``python -m`` works with the alias."""
         loader: Any = self._real.loader
         code: CodeType | None = loader.get_code(self._real.name)
         return code

@@ -1,10 +1,10 @@
-"""Computes the hashes that other members request, in small throttled slices.
+"""Computes store hashes requested by other members, working in small, throttled slices.
 
-These hashes are requested only in a cluster without a running digest, where a member runs 0.3.0 or earlier, or is about
-to be downgraded. This module is needed as long as such members are supported.
+Members only request these hashes if the cluster has no running digest, which is the case when a member is running 0.3.0
+or earlier or is about to be downgraded. This module is needed for as long as such members are supported.
 
-Each slice uses its own read transaction, so that no page stays pinned, and is followed by a pause of nine times its
-duration. Hashing therefore takes at most a tenth of this process's time, whatever the store's size.
+Each slice uses a separate read transaction to avoid keeping pages pinned, and is followed by a pause nine times as long
+as the slice. As a result, hashing uses at most 10% of the process's time, regardless of the store size.
 """
 
 from __future__ import annotations
@@ -23,19 +23,19 @@ from zetcd.runtime.clock import Clock
 
 #: The number of records to hash in one slice. This takes about two milliseconds unless the records are large.
 SLICE_RECORDS: Final = 1_000
-#: Pause after a slice, as a multiple of the slice's duration.
+#: The length of the pause after each slice, as a multiple of the time that the slice took.
 REST_FACTOR: Final = 9
-#: The polling interval while the store has not reached the requested revision.
+#: How often to poll while waiting for the store to reach the requested revision.
 BEHIND_PAUSE_SECONDS: Final = 0.1
-#: Forget a job if its member has not asked again within this time.
+#: A job is discarded if the requesting member does not repeat its query within this time.
 FORGET_SECONDS: Final = 20.0
-#: The limit on concurrent hash jobs. Only the leader and a few former leaders request them.
+#: The maximum number of concurrent hash jobs. Only the leader and a few former leaders request hashes.
 JOBS_MAX: Final = 8
 
 
 @dataclass(slots=True)
 class _Job:
-    """The hash computation that one member has requested."""
+    """A hash computation requested by another member."""
 
     query: HashQuery
     hashing: HashKV
@@ -45,7 +45,7 @@ class _Job:
     compact_revision: Revision = 0
     users_hash: int = 0
     users_revision: int = 0
-    #: The digest of the users, which is computed after the hash of the history.
+    #: The state of the user data digest, which is computed after the key history has been hashed.
     digesting: Digesting | None = None
 
     @property
@@ -53,7 +53,7 @@ class _Job:
         return self.progress in (HashProgress.DONE, HashProgress.COMPACTED)
 
     def step(self, transaction: ReadTransaction) -> bool:
-        """Hash the next slice of the history or of the users. Return whether the job is finished."""
+        """Hash the next slice of key history or user data, and return whether the job is finished."""
         users = AuthTables(transaction)
         if self.digesting is None:
             result = self.hashing.step(transaction, records_max=SLICE_RECORDS)
@@ -81,19 +81,19 @@ class _Job:
 
 
 class HashJobs:
-    """The hashes under way in this process.
+    """Tracks the hash computations that are running in this process.
 
-    Invariant: each requesting member has at most one job, which is for its latest query.
+    Invariant: there is at most one job per requesting member, corresponding to that member's latest query.
     """
 
     def __init__(self, clock: Clock) -> None:
         self._clock = clock
-        #: The jobs by requesting member, in the order in which they get their next slice.
+        #: The jobs in round-robin order, keyed by the requesting member.
         self._jobs: dict[NodeID, _Job] = {}
         self._rest_until = 0.0
 
     def ask(self, query: HashQuery, now: float) -> HashAnswer:
-        """Start or continue the job for a query, and return its progress."""
+        """Start or continue the hash job for a query, and return the job's progress."""
         job = self._jobs.get(query.sender)
         if job is None or job.query.round_id != query.round_id:
             while len(self._jobs) >= JOBS_MAX:
@@ -105,13 +105,13 @@ class HashJobs:
         return job.answer()
 
     def advance(self, backend: Backend, now: float) -> HashAnswer | None:
-        """Hash one slice unless a pause is due, and return the answer if its job has finished."""
+        """Hash one slice unless hashing is paused. If the slice completes a job, return the job's result."""
         for asker in [key for key, job in self._jobs.items() if _is_forgotten(job, now)]:
             del self._jobs[asker]
         job = next((each for each in self._jobs.values() if not each.is_over), None)
         if job is None or now < self._rest_until:
             return None
-        # Move the job to the back, so that another job gets the next slice.
+        # Move the job to the back of the queue so that another job runs next.
         self._jobs[job.query.sender] = self._jobs.pop(job.query.sender)
         began = self._clock.now()
         self._step(job, backend)

@@ -1,6 +1,7 @@
-"""Keeps the module paths of 0.4.0 importable, because programs that were written against a release must keep working.
+"""Keeps the 0.4.0 module paths importable, so that programs written for that release continue to work.
 
-An old path gives the same module object as the new one. Every program loads this file, so it must load quickly.
+Importing a module by its old path returns the same module object as importing it by its new path. Every program imports
+this file, so it must load quickly.
 """
 
 import sys
@@ -12,7 +13,8 @@ if TYPE_CHECKING:
     from collections.abc import Sequence
     from importlib.machinery import ModuleSpec
 
-#: Maps old module paths to new ones. A package's entry also covers its modules, and a new path may be mapped again.
+#: Maps old module paths to new ones. An entry for a package also applies to its submodules, and the resulting path may
+#: itself be remapped.
 MOVED = {
     "zetcd.actors.snapshot.divergence_check": "zetcd.actors.repair.divergence_check",
     "zetcd.actors.snapshot.scrubber": "zetcd.actors.repair.scrubber",
@@ -69,7 +71,7 @@ MOVED = {
     "zetcd.health.text": "zetcd.health.verdict.text",
     "zetcd.metrics": "zetcd.telemetry.metrics",
 }
-#: Maps each module that was split to the modules that now define some of its names.
+#: Maps each module that has been split up to the modules that its definitions were moved to.
 SPLIT = {
     "zetcd.core.membership.versions": ("zetcd.compat.old_peers",),
     "zetcd.gateway.etcd.endpoints": ("zetcd.gateway.etcd.console_files",),
@@ -79,7 +81,7 @@ SPLIT = {
 
 
 def current_name(name: str) -> str:
-    """Return the name that a module has today.
+    """Translate a module name that may be outdated to the module's current name.
 
     >>> current_name("zetcd.raft.log"), current_name("zetcd.membership.cutover")
     ('zetcd.core.raft.log', 'zetcd.core.standby')
@@ -101,5 +103,8 @@ class _Finder:
 
 
 def install() -> None:
-    """Register the old paths ahead of Python's own finder, which would load a moved package's files a second time."""
+    """Install the import finder for the old module paths.
+
+    It must come before Python's default finder, which would load a second copy of a moved package's modules.
+    """
     sys.meta_path.insert(0, _Finder())

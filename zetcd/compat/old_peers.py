@@ -1,6 +1,6 @@
-"""Recognises peers that run 0.1.0 or 0.2.0, whose frames carry no version.
+"""Detects peers running 0.1.0 or 0.2.0, which do not include a version in their frames.
 
-This is needed for as long as a rolling upgrade may start from one of those releases.
+This module is needed for as long as rolling upgrades from 0.1.0 or 0.2.0 are supported.
 """
 
 from __future__ import annotations
@@ -15,8 +15,8 @@ from zetcd.messages.cluster import Member, PublishRequest
 from zetcd.messages.node import PeerIntroduction
 from zetcd.messages.raft import Heartbeat, HeartbeatResp, PreVoteResp, VoteResp
 
-#: The MessagePack array length, including the tag, that each of these messages has in 0.1.0. Release 0.2.0 appended
-#: fields to them, so the length distinguishes the two releases, whose frames carry no version.
+#: The MessagePack array length of each message in 0.1.0, including the tag. Release 0.2.0 added fields to these
+#: messages. Neither release includes a version in its frames, so the length is used to tell them apart.
 _LENGTHS_IN_0_1: Final[dict[type[Message], int]] = {
     Heartbeat: 6,
     HeartbeatResp: 8,
@@ -24,17 +24,18 @@ _LENGTHS_IN_0_1: Final[dict[type[Message], int]] = {
     VoteResp: 7,
     PeerIntroduction: 3,
 }
-#: The MessagePack header of an empty array. An array of up to 15 items adds its length to this byte.
+#: The MessagePack header byte for an empty array. For arrays of up to 15 items, the header is this value plus the
+#: length.
 _SHORT_ARRAY: Final = 0x90
 
 
 def unnamed_version(message: Message, first_byte: int, known: int | None) -> int | None:
-    """Infer the log version of a sender whose frames carry none, or return None if it is still unknown.
+    """Infer the log version of a peer that sends unversioned frames. Return None if it is still unknown.
 
     Args:
-        message: The sender's message.
+        message: The message received from the peer.
         first_byte: The first byte of the encoded message.
-        known: The version inferred from the sender's earlier frames, or None if it is unknown.
+        known: The version inferred from the peer's earlier frames, or None if unknown.
     """
     length = _LENGTHS_IN_0_1.get(type(message))
     if length is not None:
@@ -45,6 +46,6 @@ def unnamed_version(message: Message, first_byte: int, known: int | None) -> int
 def corrections(
     members: Iterable[Member], published: Callable[[NodeID], int], rolled_back: Iterable[NodeID]
 ) -> list[PublishRequest]:
-    """Return the requests that correct the published version of members that were rolled back to 0.1.0."""
+    """Return requests to correct the published version of any member that was rolled back to 0.1.0."""
     stale = [each for each in rolled_back if published(each)]
     return [PublishRequest(each) for each in members if each.id in stale]

@@ -1,7 +1,8 @@
-"""Migrates the record that the 0.3.0 operator kept in an annotation of the resource.
+"""Migrates the state record that the 0.3.0 operator stored in a resource annotation.
 
-Users' tools drop that annotation or bring back an old one, so later operators keep the record in the status. This
-module can be removed when direct upgrades from the 0.3.0 operator are no longer supported.
+Users' tools can drop the annotation or restore a stale copy of it, so later versions of the operator store the record
+in the resource's status instead. This module can be removed once direct upgrades from the 0.3.0 operator are no longer
+supported.
 """
 
 from __future__ import annotations
@@ -15,9 +16,9 @@ from zetcd.operator.world import Record, World
 
 
 def from_annotation(world: World, found: Record, derived: Record) -> Record | None:
-    """Return the record in the annotation, or None if it is outdated.
+    """Return the record stored in the annotation, or None if it is out of date.
 
-    Missing parts are taken from ``derived``, the record that was derived from the volumes.
+    Missing fields are filled in from ``derived``, the record reconstructed from the volumes.
     """
     claims = [each for each in world.claims if each.member_id]
     if claims and all(e.superseded for e in claims if e.incarnation == found.incarnation):
@@ -32,8 +33,8 @@ def from_annotation(world: World, found: Record, derived: Record) -> Record | No
 
 
 def drop_annotation(cluster: Cluster) -> Step | None:
-    """Remove the old record, which the 0.3.0 operator would otherwise trust after a rollback."""
+    """Remove the old annotation so that the 0.3.0 operator does not rely on a stale record after a rollback."""
     if cluster.world.annotation is None:
         return None
-    text = "remove the annotation zetcd.dev/record; remove it from your manifest, too"
+    text = "remove the zetcd.dev/record annotation; you should also remove it from your manifest"
     return step(State.UPDATING, text, DropAnnotation())

@@ -1,7 +1,8 @@
-"""Copies a live LMDB file page by page, to create a checkpoint in format 1.
+"""Creates a format 1 checkpoint by copying a live LMDB file page by page.
 
-Releases up to 0.3.0 read only this format, so members write it until the cluster has a version, and during a downgrade.
-This module is needed as long as a cluster may roll back to 0.3.0. The code that reads format 1 is permanent.
+Releases up to 0.3.0 can only read format 1, so members write that format until the cluster version has been set, and
+also during a downgrade. This module is needed for as long as rollbacks to 0.3.0 are supported. Support for reading
+format 1 will never be removed.
 """
 
 from __future__ import annotations
@@ -17,26 +18,26 @@ from zetcd.runtime.files.durable import room_for_copies
 from zetcd.runtime.lmdb.address_space import room_bytes
 from zetcd.runtime.lmdb.pages import find_meta, last_page, meta_pages
 
-#: The number of attempts to read a transaction's meta page. An attempt fails if two later commits overwrite the page.
+#: The maximum number of attempts to read a transaction's meta page. An attempt fails if two more commits happen first
+#: and overwrite the page.
 _META_TRIES_MAX: Final = 1_000
 
 
 class LmdbCopy:
-    """A consistent copy of an LMDB file, which is read in slices within one read transaction.
+    """A consistent copy of an LMDB file, read in slices under a single read transaction.
 
-    LMDB never writes to a page that an open transaction can see. So the pages can be read from the file without
-    disturbing the writer. Only the two meta pages are rebuilt. (LMDB's own copy functions block for an unbounded
-    time, and the compacting one of 0.9.36 crashes when a table of fixed-size duplicates has enough of them for one
-    key.)
+    LMDB never modifies a page that is visible to an open transaction, so pages can be read directly from the file
+    without interfering with the writer. Only the two meta pages have to be rebuilt. (LMDB's own copy functions can
+    block indefinitely, and in 0.9.36 the compacting copy crashes if a single key has too many fixed-size duplicates.)
 
-    Invariant: while the copy is open, pages that are freed are not re-used and the file grows. The copy is
-    therefore abandoned when space runs low, so that the store keeps working.
+    Invariant: while the copy is open, freed pages cannot be reused, so the file grows. If space runs low, the copy is
+    aborted to keep the store working.
     """
 
     def __init__(self, environment: lmdb.Environment, descriptor: int, page_bytes: int) -> None:
-        """Pin the state to be copied. ``descriptor`` refers to the environment's own file.
+        """Pin the state to be copied. ``descriptor`` must refer to the file that the environment has open.
 
-        The path cannot be used instead, because a defragmentation may have replaced the file.
+        Reopening the file by path would be unsafe, because defragmentation may have replaced it.
         """
         self._environment = environment
         self._page_bytes = page_bytes
@@ -49,18 +50,20 @@ class LmdbCopy:
             self._transaction.abort()
         else:
             os.close(self._descriptor)
-            raise InvariantViolation("LMDB commits faster than a page is read")
+            raise InvariantViolation(
+                "LMDB commits repeatedly overwrote the meta page before it could be read"
+            )
         self._head = meta_pages(meta)
-        #: The size of the copy. Trailing pages that were never written may be missing from the file.
+        #: The size of the copy in bytes. The file may not include trailing pages that were never written.
         self.bytes_total = min(
             os.fstat(self._descriptor).st_size, (last_page(meta) + 1) * page_bytes
         )
 
     def pread(self, size: int, offset: int) -> bytes:
-        """Return up to ``size`` bytes of the copy from ``offset``.
+        """Read up to ``size`` bytes of the copy, starting at ``offset``.
 
         Raises:
-            OSError: the file has hardly any room left to grow.
+            OSError: there is not enough space left for the store file to grow.
         """
         room = min(
             room_for_copies(os.fstatvfs(self._descriptor)),

@@ -1,7 +1,7 @@
-"""An ephemeral port from which members of 0.1.0 fetch snapshots, because they cannot use the peer port.
+"""Serves snapshots on an ephemeral port for members running 0.1.0, which cannot use the peer port.
 
-It is open only while the cluster has no version, because such members are refused afterwards.
-Remove this module when rolling upgrades from 0.1.0 are no longer supported.
+The port is only open until the cluster version is set, because 0.1.0 members are rejected after that. Remove this
+module when rolling upgrades from 0.1.0 are no longer supported.
 """
 
 from __future__ import annotations
@@ -11,7 +11,7 @@ from zetcd.runtime.peers.snapshot_socket import ZmqSnapshotListener
 
 
 def follow_version(listener: ZmqSnapshotListener, url: str, table: MemberTable) -> bool:
-    """Open or close the port as the member ``table`` requires; return whether anything changed."""
+    """Open or close the port based on the cluster version in ``table``, and return whether anything changed."""
     is_needed = not table.cluster_version.log_version
     if is_needed == bool(listener.urls):
         return False

@@ -1,7 +1,7 @@
-"""Reconstructs the typed state of a member older than 0.5.0 from the text that it reports for `zetcd status`.
+"""Reconstructs the typed state of a pre-0.5.0 member from the text fields it reports for `zetcd status`.
 
-An archiver or a replicator may be upgraded before the member beside it. This module can be removed when
-those programs no longer have to work beside a member of 0.4.0.
+An archiver or replicator may be upgraded before the member that it runs alongside. This module can be removed once
+those programs no longer need to work with 0.4.0 members.
 """
 
 from __future__ import annotations
@@ -23,7 +23,7 @@ _Facts = Mapping[str, str]
 
 
 def states_of_facts(facts: Mapping[str, _Facts]) -> ActorStates:
-    """Return the state that each actor's facts describe. A field without a fact keeps its default."""
+    """Build each actor's state from its reported status fields, using defaults for any that are missing."""
     raft, wal, apply = (facts.get(name, {}) for name in ("raft-0", "wal-0", "apply-0"))
     return ActorStates(
         _raft(raft) if "committed" in raft else None,

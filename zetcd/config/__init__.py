@@ -1,11 +1,14 @@
-r"""The configuration of a node: read once, checked whole, frozen, handed down in sections.
+r"""Loads and validates a node's configuration.
+
+The configuration is read once, validated as a whole and then frozen. Each component receives the sections that it
+needs.
 
 How it works
-    A TOML file holds etcd's parameters under etcd's names and one table per actor. `sections` and `tree` declare every
-    setting with its default, unit, reason and limits; `rules` reads and checks them generically; `cross_checks` and
-    `standby_checks` validate combinations of settings. `loading` runs these steps. All problems are reported at once,
-    each with its key, its value, the limit and how to fix it. An unknown key is an error, whose message suggests the
-    key that was probably meant.
+    The configuration is a TOML file that contains etcd's parameters, under the same names as in etcd, plus one table
+    per actor. `sections` and `tree` declare each setting along with its default, unit, rationale and limits. `rules`
+    provides generic parsing and validation, `cross_checks` and `standby_checks` validate combinations of settings, and
+    `loading` runs these steps. All problems are reported together, each with the key, the value, the limit that was
+    violated and a suggested fix. Unknown keys are errors, and the error message suggests the closest matching key.
 
 Worked example
     >>> config = parse_config('name = "a"\nelection-timeout = 2000\n[raft]\nnice = 0\n')

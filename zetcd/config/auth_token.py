@@ -1,4 +1,4 @@
-"""Parses ``auth-token``, which selects the type of token, in the same way as etcd. It does no I/O."""
+"""Parses the ``auth-token`` setting, which selects the token type, the same way etcd does. Performs no I/O."""
 
 from __future__ import annotations
 
@@ -6,10 +6,10 @@ from typing import Final, NamedTuple
 
 from zetcd.common.durations import parse_duration
 
-#: The default token type, whose key is kept in the store.
+#: The default token type. Its signing key is kept in the store.
 SIMPLE: Final = "simple"
 _JWT: Final = "jwt"
-#: Methods by which a JWT is signed.
+#: The supported JWT signing methods.
 SIGN_METHODS: Final = (
     *("HS256", "HS384", "HS512", "RS256", "RS384", "RS512", "PS256", "PS384", "PS512"),
     *("ES256", "ES384", "ES512", "EdDSA"),
@@ -22,22 +22,22 @@ class JwtOptions(NamedTuple):
     """The options that follow ``jwt`` in ``auth-token``."""
 
     sign_method: str
-    #: The paths of the key files; empty if not given.
+    #: Paths to the key files, or empty strings if not specified.
     priv_key: str
     pub_key: str
     ttl_seconds: float
-    #: Unrecognized options, about which etcd warns.
+    #: Unrecognized options. etcd logs a warning for these.
     unknown: tuple[str, ...] = ()
-    #: The ``aud`` and ``iss`` claims that a token must have. An empty value accepts any claim.
+    #: The required values of a token's ``aud`` and ``iss`` claims. If empty, any value is accepted.
     audience: str = ""
     issuer: str = ""
 
 
 def parse_auth_token(text: str) -> JwtOptions | None:
-    """Return the JWT options, or None if tokens are simple or are disabled by an empty ``text``.
+    """Return the JWT options, or None if ``text`` selects simple tokens or is empty (tokens are disabled).
 
     Raises:
-        ValueError: the setting is invalid. The message has etcd's text and the reason.
+        ValueError: the setting is invalid. The message contains etcd's error text and the reason.
     """
     kind, _, rest = text.partition(",")
     options = _options(rest) if rest else {}
@@ -47,13 +47,13 @@ def parse_auth_token(text: str) -> JwtOptions | None:
         raise _invalid(f'unknown token type "{kind}"')
     method = options.get("sign-method", "")
     if method not in SIGN_METHODS:
-        raise _invalid(f'sign-method is "{method}", must be one of {", ".join(SIGN_METHODS)}')
+        raise _invalid(f'sign-method must be one of {", ".join(SIGN_METHODS)}, but got "{method}"')
     try:
         ttl_seconds = parse_duration(options.get("ttl", _TTL))
     except ValueError as error:
         raise _invalid(f"ttl: {error}") from None
     if not ttl_seconds:
-        raise _invalid("ttl is 0")
+        raise _invalid("ttl must not be 0")
     keys = options.get("priv-key", ""), options.get("pub-key", "")
     if not any(keys) or (method.startswith("HS") and not keys[0]):
         raise ValueError("auth: missing key data")
@@ -68,9 +68,9 @@ def _options(text: str) -> dict[str, str]:
     for part in text.split(","):
         name, equals, value = part.partition("=")
         if not equals:
-            raise _invalid(f'"{part}" has no value')
+            raise _invalid(f'option "{part}" is missing a value')
         if name in found:
-            raise _invalid(f'"{name}" is given twice')
+            raise _invalid(f'option "{name}" is specified more than once')
         found[name] = value
     return found
 

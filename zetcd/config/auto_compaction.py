@@ -1,4 +1,4 @@
-"""Parses ``auto-compaction-retention`` for each mode."""
+"""Parses ``auto-compaction-retention`` according to the compaction mode."""
 
 from __future__ import annotations
 
@@ -11,9 +11,11 @@ _SECONDS_PER_HOUR: Final = 3600.0
 
 
 def parse_retention(mode: str, text: str) -> float:
-    """Return the retention in seconds (periodic mode) or revisions (revision mode), or 0 if it is disabled.
+    """Return the retention in seconds (periodic mode) or revisions (revision mode).
 
-    As in etcd, an integer means hours in periodic mode. A duration must have units.
+    Return 0 if automatic compaction is disabled.
+
+    As in etcd, a plain integer is interpreted as hours in periodic mode. A duration must include units.
 
     Raises:
         ValueError: the text is neither a number nor a valid duration.
@@ -21,5 +23,5 @@ def parse_retention(mode: str, text: str) -> float:
     if text.isascii() and text.isdigit():
         return float(text) if mode == REVISION else float(text) * _SECONDS_PER_HOUR
     if mode == REVISION:
-        raise ValueError(f"{text!r} is not a number of revisions")
+        raise ValueError(f"expected a number of revisions, but got {text!r}")
     return parse_duration(text)

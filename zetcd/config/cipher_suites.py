@@ -1,13 +1,14 @@
-"""Maps Go's names of cipher suites, which etcd accepts, to OpenSSL's names. It does no I/O.
+"""Maps the Go cipher suite names that etcd accepts to their OpenSSL equivalents. Performs no I/O.
 
-As in etcd, the suites of TLS 1.3 cannot be configured.
+As in etcd, TLS 1.3 cipher suites are not configurable.
 """
 
 from __future__ import annotations
 
 from typing import Final
 
-#: OpenSSL's name for each suite that Go supports up to TLS 1.2, by IANA name. OpenSSL has dropped RC4 and 3DES.
+#: Maps IANA names to OpenSSL names for the cipher suites that Go supports in TLS 1.2 and earlier. RC4 and 3DES are
+#: omitted because OpenSSL has dropped them.
 OPENSSL_NAMES: Final = {
     "TLS_RSA_WITH_AES_128_CBC_SHA": "AES128-SHA",
     "TLS_RSA_WITH_AES_256_CBC_SHA": "AES256-SHA",
@@ -37,7 +38,7 @@ OBSOLETE_NAMES: Final = (
     "TLS_ECDHE_RSA_WITH_RC4_128_SHA",
     "TLS_ECDHE_RSA_WITH_3DES_EDE_CBC_SHA",
 )
-#: The suites of TLS 1.3 may be named, but are always enabled.
+#: TLS 1.3 cipher suites. They may be listed in the configuration, but are always enabled regardless.
 TLS13_NAMES: Final = (
     "TLS_AES_128_GCM_SHA256",
     "TLS_AES_256_GCM_SHA384",
@@ -46,7 +47,7 @@ TLS13_NAMES: Final = (
 
 
 def openssl_ciphers(names: tuple[str, ...]) -> str:
-    """Return OpenSSL's cipher string for these names; empty for its defaults."""
+    """Return the OpenSSL cipher string for the given suites, or an empty string to use OpenSSL's defaults."""
     return ":".join(dict.fromkeys(OPENSSL_NAMES[name] for name in names if name in OPENSSL_NAMES))
 
 

@@ -1,4 +1,4 @@
-"""Checks that settings agree with each other: timings, URLs, membership and limits."""
+"""Checks that the timing, URL, membership and limit settings are consistent with each other."""
 
 from __future__ import annotations
 
@@ -31,7 +31,7 @@ from zetcd.config.urls import (
 )
 from zetcd.errors import Problem
 
-#: Each row has the attribute of a URL list, its allowed schemes, and whether this node listens on those URLs.
+#: The URL list settings, as tuples of (attribute name, allowed schemes, whether the node listens on the URLs).
 _URL_LISTS: Final = (
     ("listen_peer_urls", PEER_SCHEMES, True),
     ("listen_native_client_urls", ("tcp",), True),
@@ -44,26 +44,26 @@ _URL_LISTS: Final = (
     ("advertise_native_client_urls", ("tcp",), False),
     ("advertise_client_urls", CLIENT_SCHEMES, False),
 )
-#: Lists that may be empty.
+#: URL lists that are allowed to be empty.
 _OPTIONAL_URL_LISTS: Final = (
     "listen_client_http_urls",
     "listen_metrics_urls",
     "standby.listen_urls",
 )
 
-#: Bytes that framing and batching add to a request.
+#: Overhead that framing and batching add to a request, in bytes.
 _FRAME_OVERHEAD_BYTES: Final = 64 * KIB
-#: Bytes that a frame adds to a request.
+#: Overhead that framing adds to a request, in bytes.
 _REQUEST_OVERHEAD_BYTES: Final = 512
 _SECTION: Final = "peer-transport-security"
 
 
 def validate(config: Config, *, is_member: bool = False) -> tuple[Problem, ...]:
-    """Return all problems of a configuration. An empty result means that it is valid.
+    """Validate a configuration and return all problems found, or an empty tuple if it is valid.
 
     Args:
-        config: the configuration.
-        is_member: the node has a log already. As in etcd, ``initial-cluster`` is then ignored.
+        config: the configuration to validate.
+        is_member: whether the node already has a log. If so, ``initial-cluster`` is ignored, as in etcd.
     """
     problems = check_section(config)
     for name in SECTIONS:
@@ -76,7 +76,7 @@ def validate(config: Config, *, is_member: bool = False) -> tuple[Problem, ...]:
 
 
 def validate_founder(config: Config) -> tuple[Problem, ...]:
-    """Return the problems with a member's identity and its initial cluster."""
+    """Validate only the member's identity and initial cluster, and return any problems found."""
     return (*_check_names(config), *_check_membership(config))
 
 
@@ -90,8 +90,8 @@ def _check_founding_until(config: Config) -> Iterator[Problem]:
         yield Problem(
             "raft.founding-until",
             shown(text),
-            "is not a time with a time zone",
-            'write it like "2027-01-31T00:00:00Z"',
+            "must be a timestamp that includes a time zone",
+            'use the format "2027-01-31T00:00:00Z"',
         )
 
 
@@ -101,8 +101,8 @@ def _check_store_location(config: Config) -> Iterator[Problem]:
         yield Problem(
             "apply.store-location",
             shown(text),
-            "is not a valid location for the store",
-            'write "auto", "disk", or the absolute path of a directory on a tmpfs',
+            "is not a valid store location",
+            'use "auto", "disk", or the absolute path to a directory on a tmpfs',
         )
 
 
@@ -112,23 +112,23 @@ def _check_timings(config: Config) -> Iterator[Problem]:
         yield Problem(
             "election-timeout",
             str(election),
-            f"must be at least 5 x heartbeat-interval ({heartbeat} ms)",
-            f"set election-timeout = {5 * heartbeat} or more, or a shorter heartbeat-interval",
+            f"must be at least 5 times heartbeat-interval ({heartbeat} ms)",
+            f"set election-timeout = {5 * heartbeat} or higher, or reduce heartbeat-interval",
         )
     if config.raft.ticks_per_heartbeat > max(1, heartbeat):
         yield Problem(
             "raft.ticks-per-heartbeat",
             str(config.raft.ticks_per_heartbeat),
-            f"makes a tick shorter than 1 ms (heartbeat-interval is {heartbeat} ms)",
-            f"set at most {heartbeat}",
+            f"would make each tick shorter than 1 ms (heartbeat-interval is {heartbeat} ms)",
+            f"set it to {heartbeat} or less",
         )
     timeout = config.gateway.request_timeout
     if 0 < timeout < election / 1000:
         yield Problem(
             "gateway.request-timeout",
             shown(format_duration(timeout)),
-            f"is shorter than one election ({election} ms): every change of leader fails requests",
-            "set 0, or at least the election-timeout",
+            f"is shorter than the election timeout ({election} ms), so requests would fail on every leader change",
+            "set it to 0, or make it at least as long as election-timeout",
         )
 
 
@@ -138,10 +138,13 @@ def _check_urls(config: Config) -> Iterator[Problem]:
         key = key_of(attribute)
         if not urls and attribute not in (*_OPTIONAL_URL_LISTS, "join"):
             yield Problem(
-                key, "[]", "needs at least one URL", f'for example "{schemes[0]}://127.0.0.1:2380"'
+                key,
+                "[]",
+                "must contain at least one URL",
+                f'for example "{schemes[0]}://127.0.0.1:2380"',
             )
         for url in sorted({each for each in urls if urls.count(each) > 1}):
-            yield Problem(key, shown(url), "is given twice", "remove one")
+            yield Problem(key, shown(url), "is listed more than once", "remove the duplicate")
         for url in urls:
             reason = _url_problem(url, schemes, is_listening=is_listening)
             if reason:
@@ -164,7 +167,7 @@ def _url_problem(url: str, schemes: tuple[str, ...], *, is_listening: bool) -> s
 
 
 def _check_ports(config: Config) -> Iterator[Problem]:
-    """Check that no two sockets of the node use the same port."""
+    """Check for port conflicts among the node's listen URLs."""
     listening = [
         (key_of(attribute), url, address)
         for attribute, schemes, is_listening in _URL_LISTS
@@ -177,20 +180,20 @@ def _check_ports(config: Config) -> Iterator[Problem]:
             yield Problem(
                 other_key,
                 shown(other_url),
-                f"uses the port of {key} ({url})",
-                "give each its own port",
+                f"uses the same port as {key} ({url})",
+                "use a different port for each URL",
             )
 
 
 def _check_unencrypted(config: Config) -> Iterator[Problem]:
-    """Check that native connections from other machines are encrypted, unless the settings waive that."""
+    """Check that remote native connections are encrypted, unless unencrypted ones are explicitly allowed."""
     attribute = "listen_native_client_urls"
     if config.native_client_keys_file and not config.native_key_file:
         yield Problem(
             "native-client-keys-file",
             shown(config.native_client_keys_file),
-            "has no effect without a key of this member",
-            "make one with: zetcd keys NAME, and set native-key-file",
+            "has no effect unless this member has its own key",
+            "generate a key with 'zetcd keys NAME' and set native-key-file",
         )
     is_allowed = config.native_key_file or config.allow_clear_native_clients
     if is_allowed or attribute in _unused_lists(config):
@@ -201,14 +204,14 @@ def _check_unencrypted(config: Config) -> Iterator[Problem]:
             yield Problem(
                 key_of(attribute),
                 shown(url),
-                "would let anyone who reaches it read and write everything, unencrypted",
-                "encrypt it (zetcd keys NAME, native-key-file), listen on 127.0.0.1, "
-                "or set allow-clear-native-clients = true on a network you trust",
+                "would allow anyone who can reach this address to read and write all data without encryption",
+                "enable encryption (run 'zetcd keys NAME' and set native-key-file), listen on 127.0.0.1, or set "
+                "allow-clear-native-clients = true if you trust the network",
             )
 
 
 def _unused_lists(config: Config) -> tuple[str, ...]:
-    """Return the configured URL lists on which this node does not actually listen."""
+    """Return the names of the listen URL settings that are unused because their gateway is disabled."""
     gateway = config.gateway
     unused = [] if gateway.native_processes else ["listen_native_client_urls"]
     etcd = ("listen_client_urls", *_OPTIONAL_URL_LISTS)
@@ -227,7 +230,9 @@ def _check_membership(config: Config) -> Iterator[Problem]:
     try:
         members = parse_initial_cluster(config.initial_cluster)
     except ValueError as error:
-        yield Problem(key, shown(config.initial_cluster), str(error), 'write "name=url,name=url"')
+        yield Problem(
+            key, shown(config.initial_cluster), str(error), 'use the format "name=url,name=url"'
+        )
         return
     yield from _check_founders(members, config.initial_cluster_token)
     own = members.get(config.name)
@@ -237,15 +242,15 @@ def _check_membership(config: Config) -> Iterator[Problem]:
         yield Problem(
             key,
             shown(config.initial_cluster),
-            f'has no member with this node\'s name "{config.name}"',
+            f'does not include this node\'s name, "{config.name}"',
             f'add "{expected}", or set name to one of {", ".join(members) or "its members"}',
         )
     elif tuple(sorted(own)) != advertised and not may_lead_to_the_same(own, advertised):
         yield Problem(
             key,
             shown(config.initial_cluster),
-            f'gives "{config.name}" URLs that differ from initial-advertise-peer-urls ({", ".join(advertised)})',
-            "make both the same",
+            f'lists URLs for "{config.name}" that do not match initial-advertise-peer-urls ({", ".join(advertised)})',
+            "use the same URLs in both settings",
         )
 
 
@@ -256,16 +261,18 @@ def _check_founders(members: dict[str, tuple[str, ...]], token: str) -> Iterator
         for url in urls:
             reason = _url_problem(url, PEER_SCHEMES, is_listening=False)
             if reason:
-                yield Problem(key, f"{name}={url}", reason, 'write "name=tcp://host:port"')
+                yield Problem(key, f"{name}={url}", reason, 'use the format "name=tcp://host:port"')
             if url in owners:
                 why = (
-                    f'"{owners[url]}" has this URL too' if owners[url] != name else "is given twice"
+                    f'this URL is already used by "{owners[url]}"'
+                    if owners[url] != name
+                    else "is listed more than once"
                 )
                 yield Problem(
                     key,
                     f"{name}={url}",
                     why,
-                    "give every member its own URL, and list each URL once",
+                    "give each member a unique URL, and list each URL only once",
                 )
             owners.setdefault(url, name)
     ids = [member_id_of(urls, token) for urls in members.values()]
@@ -278,13 +285,13 @@ def _check_names(config: Config) -> Iterator[Problem]:
         yield Problem(
             "name",
             shown(config.name),
-            "must be printable text without comma or equals sign",
+            "must consist of printable characters, with no commas or equals signs",
             'for example "node0"',
         )
     if not config.initial_cluster_token:
         yield Problem("initial-cluster-token", '""', "must not be empty", 'use "etcd-cluster"')
     if not config.log_outputs:
-        yield Problem("log-outputs", "[]", "needs at least one output", 'use ["stderr"]')
+        yield Problem("log-outputs", "[]", "must contain at least one output", 'use ["stderr"]')
 
 
 def _check_retention(config: Config) -> Iterator[Problem]:
@@ -296,44 +303,47 @@ def _check_retention(config: Config) -> Iterator[Problem]:
         yield Problem(
             "auto-compaction-retention",
             shown(text),
-            f"must be {'a number of revisions' if is_revision else 'hours or a duration'} "
-            f'with auto-compaction-mode = "{mode}"',
-            'write "1000"' if is_revision else 'write "1h30m", or "5" for five hours',
+            f"""must be {"a number of revisions" if is_revision else "hours or a duration"} when auto-compaction-mode is "{mode}\"""",
+            'write "1000"'
+            if is_revision
+            else 'use a duration such as "1h30m", or a number of hours such as "5"',
         )
 
 
 def _check_limits(config: Config) -> Iterator[Problem]:
-    """Check that each limit is large enough for the values that the other limits allow."""
+    """Check that each limit is large enough to accommodate the settings it depends on."""
     for section, name, least, what in needed_limits(config):
         value = getattr(getattr(config, section), name)
         if value < least:
             key = f"{key_of(section)}.{key_of(name)}"
-            yield Problem(key, str(value), f"must be at least {least}, to hold {what}", "raise it")
+            yield Problem(
+                key, str(value), f"must be at least {least}, to hold {what}", "increase the limit"
+            )
 
 
 def needed_limits(config: Config) -> tuple[tuple[str, str, int, str], ...]:
     """Return the limits that depend on other settings.
 
-    Each comes with its section, its name, its minimum value and a description of what must fit within it.
+    Each limit is a tuple of (section, name, minimum value, description of what must fit within the limit).
     """
     gateway, raft, request = config.gateway, config.raft, config.max_request_bytes
     batch = gateway.batch_bytes_max + request + _FRAME_OVERHEAD_BYTES
     frame = request + _REQUEST_OVERHEAD_BYTES
-    gateway_batch = "gateway.batch-bytes-max and max-request-bytes"
-    append = "raft.append-bytes-max and one more batch"
+    gateway_batch = "gateway.batch-bytes-max plus max-request-bytes"
+    append = "raft.append-bytes-max plus one additional batch"
     return (
-        ("gateway", "frame_bytes_max", frame, "a request of max-request-bytes in its frame"),
+        ("gateway", "frame_bytes_max", frame, "max-request-bytes plus framing overhead"),
         (
             "raft",
             "inflight_bytes_max",
             raft.append_bytes_max,
-            "one append of raft.append-bytes-max",
+            "one append message of size raft.append-bytes-max",
         ),
         (
             "raft",
             "applying_bytes_max",
             raft.apply_bytes_max,
-            "one hand-over of raft.apply-bytes-max",
+            "one batch of size raft.apply-bytes-max",
         ),
         ("raft", "uncommitted_bytes_max", batch, gateway_batch),
         ("raft", "peer_frame_bytes_max", raft.append_bytes_max + batch, append),
@@ -364,22 +374,22 @@ def _check_tls(config: Config) -> Iterator[Problem]:
             "cipher-suites",
             shown(config.cipher_suites),
             "cipher suites cannot be configured when only TLS1.3 is enabled",
-            "remove them",
+            "remove the cipher suites",
         )
     if config.tls_max_version and config.tls_min_version > config.tls_max_version:
         yield Problem(
             "tls-min-version",
             shown(config.tls_min_version),
             f"is greater than tls-max-version ({config.tls_max_version})",
-            "swap them",
+            "swap the two values",
         )
     for attribute in _OPTIONAL_URL_LISTS:
         if attrgetter(attribute)(config) and not config.gateway.etcd_processes:
             yield Problem(
                 key_of(attribute),
                 shown(attrgetter(attribute)(config)[0]),
-                "is served by the gateways of the etcd API, and there are none",
-                "set gateway.etcd-processes = 1, or leave it out",
+                "requires the etcd API gateway, which is disabled",
+                "set gateway.etcd-processes = 1, or remove this setting",
             )
 
 
@@ -401,9 +411,11 @@ def _check_auth_token(config: Config) -> Iterator[Problem]:
 
 def _check_safeguards(config: Config) -> Iterator[Problem]:
     if config.encryption_required and not config.encryption_key_file:
-        yield Problem("encryption-required", "true", "needs a key", "set encryption-key-file")
+        yield Problem(
+            "encryption-required", "true", "requires an encryption key", "set encryption-key-file"
+        )
     if config.audit.required and not config.audit.file:
-        yield Problem("audit.required", "true", "needs an audit log", "set audit.file")
+        yield Problem("audit.required", "true", "requires an audit log", "set audit.file")
 
 
 _CHECKS: Final[tuple[Callable[[Config], Iterable[Problem]], ...]] = (
@@ -424,13 +436,13 @@ _CHECKS: Final[tuple[Callable[[Config], Iterable[Problem]], ...]] = (
 )
 
 
-# --- what URLs and certificates must have in common, in etcd's words ------------------------------
+# --- URL and certificate checks, using etcd's error messages --------------------------------------
 
 
 def check_peer_security(
     security: TransportSecurity, *, listening: Sequence[str], advertised: Sequence[str]
 ) -> Iterator[Problem]:
-    """Yield the problems of the peer TLS section, including URLs that do not match it."""
+    """Yield any problems with the peer TLS settings, including peer URLs that are inconsistent with them."""
     yield from check_key_pair(_SECTION, security)
     yield from _check_clients(security)
     secure = list(filter(is_secure, listening))
@@ -447,8 +459,8 @@ def check_peer_security(
             yield Problem(
                 "initial-advertise-peer-urls",
                 shown(url),
-                "uses TLS, but this member listens for peers without TLS",
-                "make one of listen-peer-urls https",
+                "uses TLS, but none of this member's peer listeners do",
+                "use https for at least one URL in listen-peer-urls",
             )
 
 
@@ -460,7 +472,7 @@ def check_key_pair(section: str, security: TransportSecurity) -> Iterator[Proble
             section,
             shown(certificate or key),
             f"KeyFile and CertFile must both be present[key: {key}, cert: {certificate}]",
-            "set both",
+            "set both cert-file and key-file",
         )
 
 
@@ -472,7 +484,7 @@ def _check_clients(security: TransportSecurity) -> Iterator[Problem]:
             shown(certificate or key),
             "ClientKeyFile and ClientCertFile must both be present or both absent: "
             f"key: {key}, cert: {certificate}]",
-            "set both",
+            "set both client-cert-file and client-key-file",
         )
     if security.allowed_cn and security.allowed_hostname:
         yield Problem(

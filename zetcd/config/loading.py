@@ -1,6 +1,6 @@
-"""Turns a TOML file into a checked `Config`.
+"""Loads a TOML file into a validated `Config`.
 
-This is the only module that consults the environment, for the temporary directory and the current user.
+This is the only module that depends on the environment. It looks up the temporary directory and the current user.
 """
 
 from __future__ import annotations
@@ -24,23 +24,21 @@ from zetcd.config.tree import SECTIONS, Config
 from zetcd.config.urls import format_initial_cluster, parse_initial_cluster, with_address
 from zetcd.errors import ConfigError, Problem
 
-#: The first line that is not a comment distinguishes etcd's YAML file from invalid TOML.
+#: Distinguishes an etcd YAML configuration file from invalid TOML by its first non-comment line.
 _YAML_START: Final = re.compile(r"(?:\s|#.*\n)*(?:---|\{|[\w-]+:\s)")
 _VARIABLE: Final = re.compile(r"^(?:export )?ETCD_\w+=", re.MULTILINE)
-#: Maximum length of the path of a socket between actors. The kernel's limit is 107 bytes.
+#: Maximum path length for the sockets that connect actors. The kernel's limit is 107 bytes.
 SOCKET_PATH_BYTES_MAX: Final = 80
 #: Maps the name of each TOML table to its attribute in `Config`.
 _SECTION_NAMES: Final = {key_of(attribute): attribute for attribute in SECTIONS}
-_ABOVE_SECTIONS: Final = (
-    "move it above the first [section]: each line belongs to the [section] above it"
-)
-#: Matches the names of log segments. etcd's segment names have other lengths.
+_ABOVE_SECTIONS: Final = "move it above the first [section] header, because any key below a header belongs to that section"
+#: Glob pattern for log segment files. It does not match etcd's segments, whose names have a different length.
 _SEGMENTS: Final = "????????-????????????????.wal"
-#: The runtime directory within the data directory.
+#: Name of the runtime directory inside the data directory.
 _RUNTIME_NAME: Final = "run"
-#: Longest name of a socket within the runtime directory.
+#: The longest socket name used in the runtime directory.
 _SOCKET_NAME_LONGEST: Final = "etcd-gateway-255"
-#: Pairs of listen URLs and advertised URLs.
+#: Pairs each listen URL setting with the corresponding advertise URL setting, if any.
 _LISTS: Final = (
     ("listen_peer_urls", "initial_advertise_peer_urls"),
     ("listen_client_urls", "advertise_client_urls"),
@@ -49,7 +47,8 @@ _LISTS: Final = (
     ("listen_metrics_urls", ""),
 )
 _PORT_0: Final = re.compile(r"(?<=:)0(?=/?(?:,|$))")
-#: Byte-order marks and their encodings. Longer marks come first, because they begin with shorter ones.
+#: Byte-order marks and their encodings. Longer marks are listed first because a shorter mark can be a prefix of a
+#: longer one.
 _MARKS: Final = (
     (codecs.BOM_UTF32_LE, "utf-32-le"),
     (codecs.BOM_UTF32_BE, "utf-32-be"),
@@ -60,11 +59,13 @@ _MARKS: Final = (
 
 
 def read_text(path: Path) -> str:
-    r"""Read a text file as UTF-8, or as its byte-order mark specifies. Line endings become ``\n``.
+    r"""Read a text file and normalize its line endings to ``\n``.
+
+    The file is decoded as UTF-8 unless a byte-order mark indicates another encoding.
 
     Raises:
         OSError: the file cannot be read.
-        ValueError: the file cannot be decoded; the message names the line.
+        ValueError: the file cannot be decoded. The message includes the line number.
     """
     content = path.read_bytes()
     mark, encoding = next(
@@ -77,7 +78,7 @@ def read_text(path: Path) -> str:
     except UnicodeDecodeError as error:
         line = content.count(b"\n", 0, error.start) + 1
         raise ValueError(
-            f"line {line} is not {encoding.upper()}: byte 0x{content[error.start]:02x}"
+            f"line {line} is not valid {encoding.upper()}: unexpected byte 0x{content[error.start]:02x}"
         ) from None
     return text.replace("\r\n", "\n").replace("\r", "\n")
 
@@ -90,12 +91,14 @@ def _unmarked(content: bytes) -> str:
 
 
 def _places() -> dict[str, str]:
-    """Return the section of each key, for error messages about misplaced keys."""
+    """Return a hint for each key that indicates its correct section, for use in misplaced key errors."""
     sections: dict[str, list[str]] = {}
     for name, attribute in _SECTION_NAMES.items():
         for key in _keys_of(SECTIONS[attribute]):
             sections.setdefault(key, []).append(f"[{name}]")
-    places = {key: f"write it below {' or '.join(names)}" for key, names in sections.items()}
+    places = {
+        key: f"move it to the {' or '.join(names)} section" for key, names in sections.items()
+    }
     return places | dict.fromkeys(_keys_of(Config), _ABOVE_SECTIONS)
 
 
@@ -107,7 +110,7 @@ _PLACES: Final = _places()
 
 
 def load_config(path: Path | str | None = None) -> Config:
-    """Load the TOML file at ``path``. Without a path, return the default single-node configuration.
+    """Load the TOML file at ``path``, or return the default single-node configuration if no path is given.
 
     Raises:
         ConfigError: the file cannot be read, or is invalid. All problems are reported together.
@@ -118,7 +121,7 @@ def load_config(path: Path | str | None = None) -> Config:
         text = read_text(Path(path))
     except OSError as error:
         problem = Problem(
-            "file", shown(str(path)), error.strerror or str(error), "name another file"
+            "file", shown(str(path)), error.strerror or str(error), "specify a different file"
         )
         raise ConfigError(problems=[problem], source=str(path)) from error
     except ValueError as error:
@@ -128,17 +131,21 @@ def load_config(path: Path | str | None = None) -> Config:
 
 
 def parse_config(text: str, source: str = "") -> Config:
-    """Return the configuration that the TOML ``text`` holds; raises `ConfigError`."""
+    """Parse TOML text into a configuration. Raise `ConfigError` if it is invalid."""
     try:
         table = tomllib.loads(text)
     except tomllib.TOMLDecodeError as error:
-        problem = Problem("syntax", "", str(error), "fix the TOML: strings need quotes")
+        problem = Problem(
+            "syntax", "", str(error), "fix the TOML syntax (note that strings must be quoted)"
+        )
         if _YAML_START.match(text):
-            mend = 'write key = "value"; a YAML file of etcd is for: zetcd etcd --config-file FILE'
-            problem = Problem("syntax", "", "this is YAML or JSON, not TOML", mend)
+            mend = 'use key = "value" syntax, or load an etcd YAML file with: zetcd etcd --config-file FILE'
+            problem = Problem("syntax", "", "the file appears to be YAML or JSON, not TOML", mend)
         elif _VARIABLE.search(text):
-            mend = "set them in the environment of: zetcd etcd"
-            problem = Problem("syntax", "", "these are variables of etcd, not TOML", mend)
+            mend = "set the variables in the environment and run: zetcd etcd"
+            problem = Problem(
+                "syntax", "", "the file contains etcd environment variables, not TOML", mend
+            )
         raise ConfigError(problems=[problem], source=source) from error
     return config_from_table(table, source)
 
@@ -148,8 +155,8 @@ def config_from_table(table: Mapping[str, object], source: str = "") -> Config:
     problems: list[Problem] = []
     config = _read(table, problems)
     if not problems and os.access(config.wal_dir, os.R_OK) and not validate(config):
-        # The configuration is valid whether or not a log exists. Do not check for one, because that could block `zetcd
-        # status` on a stalled disk.
+        # The configuration is valid with or without an existing log. Skip the check for a log, because a stalled disk
+        # could make `zetcd status` hang.
         return config
     is_member = holds_log(config.wal_dir)
     if is_member:
@@ -161,9 +168,9 @@ def config_from_table(table: Mapping[str, object], source: str = "") -> Config:
 
 
 def founder_from_table(table: Mapping[str, object]) -> Config:
-    """Return a configuration that is used only to create a member's data, not to start the member.
+    """Build a configuration that is only used to create a member's data, not to run the member.
 
-    Only the member's identity and the initial cluster are validated. Problems raise `ConfigError`.
+    Only the member's identity and the initial cluster are validated. `ConfigError` is raised if either is invalid.
     """
     problems: list[Problem] = []
     config = _read(table, problems)
@@ -181,7 +188,7 @@ def _read(table: Mapping[str, object], problems: list[Problem]) -> Config:
         elif name in _SECTION_NAMES:
             problems[:] = [each for each in problems if each.key != name]
             problems.append(Problem(name, shown(content), "must be a table", f"write [{name}]"))
-    # The attributes come from `read_section`, which gives each its declared type.
+    # `read_section` has already converted each value to its declared type.
     return resolved(with_free_ports(dataclasses.replace(Config(), **values)))  # type: ignore[arg-type]
 
 
@@ -203,10 +210,12 @@ def _read_actor(
 
 
 def holds_log(wal_dir: str) -> bool:
-    """Return whether a log exists. If so, it determines the member's identity and its peers.
+    """Return whether ``wal_dir`` contains a log.
+
+    An existing log determines the member's identity and peers.
 
     Raises:
-        ConfigError: this user cannot access the log's directory.
+        ConfigError: the current user cannot access the log directory.
     """
     try:
         return any(path.match(_SEGMENTS) for path in Path(wal_dir).iterdir())
@@ -217,13 +226,17 @@ def holds_log(wal_dir: str) -> bool:
             "wal-dir",
             shown(wal_dir),
             f"cannot be read: {error.strerror or error}",
-            f"run as its owner, or let user {os.geteuid()} enter it and the directories above it (chown, chmod)",
+            f"run as the directory's owner, or use chown or chmod to give user {os.geteuid()} access to the "
+            "directory and its parents",
         )
         raise ConfigError(problems=[problem]) from error
 
 
 def _with_readable_cluster(config: Config) -> Config:
-    """Replace an unparsable ``initial-cluster`` with this member alone. A member with a log ignores it anyway."""
+    """If ``initial-cluster`` cannot be parsed, replace it with a value that lists only this member.
+
+    A member that already has a log ignores this setting anyway.
+    """
     try:
         parse_initial_cluster(config.initial_cluster)
     except ValueError:
@@ -233,7 +246,7 @@ def _with_readable_cluster(config: Config) -> Config:
 
 
 def resolved(config: Config) -> Config:
-    """Return ``config`` with defaults in place of empty values, and with absolute paths."""
+    """Return a copy of ``config`` with defaults filled in for empty values and with paths made absolute."""
     config = _with_room(config)
     data_dir = Path(config.data_dir or f"{config.name}.zetcd").absolute()
     peer_urls = config.initial_advertise_peer_urls or config.listen_peer_urls
@@ -260,7 +273,7 @@ def resolved(config: Config) -> Config:
 
 
 def _with_room(config: Config) -> Config:
-    """Return ``config`` with default limits raised where another setting requires more."""
+    """Return ``config`` with any default limits increased as needed to accommodate the other settings."""
     for section, name, least, _ in needed_limits(config):
         settings = getattr(config, section)
         default = getattr(SECTIONS[section](), name)
@@ -271,7 +284,7 @@ def _with_room(config: Config) -> Config:
 
 
 def _runtime_dir(data_dir: Path) -> Path:
-    """Return ``<data-dir>/run``, or a short path in the temporary directory if the former is too long."""
+    """Return ``<data-dir>/run``, falling back to the temporary directory if that path is too long."""
     directory = data_dir / _RUNTIME_NAME
     if len(os.fsencode(directory / _SOCKET_NAME_LONGEST)) <= SOCKET_PATH_BYTES_MAX:
         return directory
@@ -283,21 +296,27 @@ def _short_runtime_dir(data_dir: Path) -> Path:
     try:
         temporary = tempfile.gettempdir()
     except FileNotFoundError:
-        # No temporary directory is writable, as in some containers. The error is reported when the directory is
-        # created.
+        # There is no writable temporary directory, which happens in some containers. The error will be reported later,
+        # when the runtime directory is created.
         temporary = "/tmp"  # noqa: S108 - the directory in it is private, and verified to be
     return Path(temporary) / f"zetcd-{os.getuid()}-{digest}"
 
 
 def spare_runtime_dir(config: Config) -> Path | None:
-    """Return the socket directory to use if ``<data-dir>/run`` is unusable, or None if ``runtime-dir`` is fixed."""
+    """Return the fallback socket directory to use when ``<data-dir>/run`` is unusable.
+
+    Return None if ``runtime-dir`` is set to a different path.
+    """
     data_dir = Path(config.data_dir)
     is_default = Path(config.runtime_dir) == data_dir / _RUNTIME_NAME
     return _short_runtime_dir(data_dir) if is_default else None
 
 
 def used_spare_runtime_dir(config: Config) -> Path | None:
-    """Return `spare_runtime_dir` only if a member created it, because any user could create that path."""
+    """Return `spare_runtime_dir` if a member created it, or None otherwise.
+
+    Ownership and permissions are checked because any user could have created that path.
+    """
     spare = spare_runtime_dir(config)
     if spare is None or not os.path.lexists(spare):
         return None
@@ -310,9 +329,10 @@ def used_spare_runtime_dir(config: Config) -> Path | None:
 
 
 def with_free_ports(config: Config) -> Config:
-    """Return ``config`` with each listen port of 0 replaced by a free port.
+    """Return ``config`` with port 0 replaced by a free port in every listen URL.
 
-    Port 0 in advertised URLs and in ``initial-cluster`` becomes the first port chosen for the matching listener.
+    In advertised URLs and ``initial-cluster``, port 0 is replaced by the first port chosen for the corresponding
+    listener.
     """
     changes: dict[str, object] = {}
     for listening, advertised in _LISTS:

@@ -1,7 +1,7 @@
-"""Computes member and cluster ids exactly as etcd does. It does no I/O.
+"""Computes member and cluster ids exactly as etcd does. Performs no I/O.
 
-The ids of a statically configured cluster depend only on its peer URLs and its token, so every member computes the same
-ids independently.
+In a statically configured cluster, the ids depend only on the peer URLs and the cluster token, so every member
+independently computes the same ids.
 """
 
 from __future__ import annotations
@@ -15,12 +15,13 @@ from zetcd.common.scalars import NodeID
 def member_id_of(
     peer_urls: Iterable[str], cluster_token: str, added_at: int | None = None
 ) -> NodeID:
-    """Return the id of a member.
+    """Compute a member's id.
 
     Args:
-        peer_urls: its advertised peer URLs; their order does not matter.
-        cluster_token: ``initial-cluster-token``.
-        added_at: Unix seconds at which it was added to a running cluster; None for a first member.
+        peer_urls: the member's advertised peer URLs, in any order.
+        cluster_token: the value of ``initial-cluster-token``.
+        added_at: the Unix time, in seconds, when the member was added to a running cluster, or None for an initial
+            member.
     """
     text = "".join(sorted(peer_urls)) + cluster_token
     if added_at is not None:
@@ -29,10 +30,10 @@ def member_id_of(
 
 
 def cluster_id_of(member_ids: Iterable[NodeID]) -> int:
-    """Return the id of the cluster that these members bootstrapped."""
+    """Compute the cluster id from the ids of the initial members."""
     return _first_8_bytes(b"".join(each.to_bytes(8, "big") for each in sorted(member_ids)))
 
 
 def _first_8_bytes(content: bytes) -> int:
-    # etcd uses SHA-1 here. It only derives ids, and has no security purpose.
+    # Use SHA-1 to match etcd. The hash is only used to derive ids, not for security.
     return int.from_bytes(hashlib.sha1(content, usedforsecurity=False).digest()[:8], "big")

@@ -1,4 +1,4 @@
-"""Divides the native listen URLs among the gateways of a node."""
+"""Distributes the native protocol's listen URLs among a node's gateways."""
 
 from __future__ import annotations
 
@@ -10,16 +10,16 @@ _PORT: Final = re.compile(r":(\d+)/?$")
 
 
 def urls_of(listen_urls: Sequence[str], instance: int, processes: int) -> tuple[str, ...]:
-    """Return the listen URLs of gateway ``instance``, out of ``processes`` gateways.
+    """Return the listen URLs for gateway number ``instance`` on a node with ``processes`` gateways.
 
-    Each gateway has its own socket, so each needs its own address: gateway i takes entry i of the list, and entry i
-    + ``processes`` and so on if the list is longer. A gateway beyond the list takes the last entry and adds its
-    distance from that entry to the port. For ``ipc``, it appends ``-i`` to the path.
+    Each gateway has its own socket and therefore needs its own address. URLs are assigned round-robin, so gateway i
+    gets entries i, i + ``processes``, and so on. If there are more gateways than URLs, the extra gateways use
+    consecutive ports after the last URL's port. For an ``ipc`` URL, ``-i`` is appended to the path instead.
 
     >>> urls_of(["tcp://127.0.0.1:2382"], 0, 2), urls_of(["tcp://127.0.0.1:2382"], 1, 2)
     (('tcp://127.0.0.1:2382',), ('tcp://127.0.0.1:2383',))
     """
-    assert listen_urls, "validated: there is at least one native listen URL"
+    assert listen_urls, "a validated configuration must have at least one native listen URL"
     assert 0 <= instance < processes
     if instance < len(listen_urls):
         return tuple(listen_urls[instance::processes])

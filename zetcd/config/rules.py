@@ -29,20 +29,21 @@ S = TypeVar("S", bound=Section)
 
 @dataclass(frozen=True, slots=True)
 class Rule:
-    """The allowed values and the description of a setting."""
+    """Describes a setting and its allowed values."""
 
-    #: Unit and reason in a few words; shown when the value breaks the rule.
+    #: A brief note on the unit and rationale, shown when a value violates the rule.
     why: str = ""
     low: float | None = None
     high: float | None = None
     choices: tuple[str, ...] = ()
-    #: Whether the value is a duration: text such as ``"1h30m"`` in TOML, and seconds once it is parsed.
+    #: Whether the value is a duration. Durations are written as strings such as ``"1h30m"`` in TOML and parsed into
+    #: seconds.
     is_duration: bool = False
     #: Whether this string setting may also be written as an integer.
     accepts_number: bool = False
 
     def limit(self) -> str:
-        """Return the limit as human-readable text."""
+        """Return a human-readable description of the allowed values."""
         if self.choices:
             return "one of " + ", ".join(f'"{choice}"' for choice in self.choices)
         show = format_duration if self.is_duration else _number
@@ -53,7 +54,7 @@ class Rule:
         return f"at least {show(self.low)}" if self.low is not None else "a value"
 
     def nearest(self, value: float) -> float:
-        """Return the number within the limits that is nearest to ``value``."""
+        """Clamp ``value`` to the allowed range."""
         if self.low is not None:
             value = max(value, self.low)
         return value if self.high is None else min(value, self.high)
@@ -69,15 +70,15 @@ def setting(  # noqa: PLR0913 - one keyword per column of a rule
     is_duration: bool = False,
     accepts_number: bool = False,
 ) -> T:
-    """Declare a setting with its default, its description and its inclusive limits."""
+    """Declare a setting with a default value, a description and inclusive bounds."""
     rule = Rule(why, low, high, choices, is_duration, accepts_number)
-    # The type checker should see the attribute as having the type of its default.
+    # Make the type checker infer the attribute's type from its default value.
     declared: Any = field(default=default, metadata={"rule": rule})
     return cast(T, declared)
 
 
 def key_of(attribute: str) -> str:
-    """Return the TOML key of an attribute."""
+    """Convert an attribute name to its TOML key."""
     return attribute.replace("_", "-")
 
 
@@ -85,7 +86,7 @@ def key_of(attribute: str) -> str:
 
 
 def format_duration(seconds: float) -> str:
-    """Return the shortest text that `parse_duration` reads as ``seconds``."""
+    """Format ``seconds`` as the shortest string that `parse_duration` parses back to the same value."""
     if seconds == 0:
         return "0"
     for unit in ("h", "m", "s", "ms", "us"):
@@ -117,10 +118,11 @@ def read_section(
     problems: list[Problem],
     places: Mapping[str, str],
 ) -> dict[str, object]:
-    """Return the attributes of ``kind`` that ``table`` sets, each of the right type.
+    """Read the settings declared by ``kind`` from ``table``, converting each value to its declared type.
 
-    Unknown keys and values of the wrong type are left out and reported in ``problems``. `check_section` checks the
-    limits, and the caller handles nested tables. ``places`` maps each known key to where it belongs.
+    Unknown keys and values of the wrong type are skipped and reported in ``problems``. Range checks are left to
+    `check_section`, and nested tables to the caller. ``places`` maps each known key to a hint about which section it
+    belongs in.
     """
     known = {key_of(each.name): each for each in fields(kind) if "rule" in each.metadata}
     values: dict[str, object] = {}
@@ -141,12 +143,12 @@ def read_section(
 def unknown_key(
     key: str, value: object, known: Iterable[str], prefix: str = "", place: str = ""
 ) -> Problem:
-    """Return the problem for an unknown key in a section.
+    """Build a `Problem` that reports an unknown key in a section.
 
-    The message says where the key belongs (``place``), or else suggests the most similar known key. ``prefix`` is
-    the section name of both keys, and is ignored when they are compared.
+    The message explains where the key belongs if ``place`` is given, and otherwise suggests the most similar known key.
+    ``prefix`` is the section name, which is shown in the message but ignored when comparing keys.
     """
-    # Normalize the key, so that a mistake in case or underscores always gets a suggestion.
+    # Normalize the key so that a suggestion is always found if only the case or the separators are wrong.
     candidates = {each.lower(): each for each in known}
     close = difflib.get_close_matches(key.replace("_", "-").lower(), list(candidates), n=1)
     advice = f'did you mean "{prefix}{candidates[close[0]]}"?' if close else "remove it"
@@ -162,7 +164,7 @@ def shown(value: object) -> str:
     return text if len(text) <= _SHOWN_MAX else text[: _SHOWN_MAX - 1] + "…"
 
 
-#: Maximum number of characters of an invalid value that an error message shows.
+#: Invalid values are truncated to this many characters in error messages.
 _SHOWN_MAX: Final = 120
 
 
@@ -171,7 +173,7 @@ def _rule(declared: Field[Any]) -> Rule:
 
 
 def _convert(value: object, declared: Field[Any]) -> object:
-    """Convert ``value`` to the type of the setting's default, or raise a ValueError that names the expected type."""
+    """Convert ``value`` to the type of the setting's default, or raise ValueError stating the expected type."""
     default: object = declared.default
     assert default is not MISSING
     if _rule(declared).is_duration:
@@ -181,19 +183,19 @@ def _convert(value: object, declared: Field[Any]) -> object:
     if isinstance(default, bool):
         return _expect(value, bool, "true or false")
     if isinstance(default, int):
-        return _expect(value, int, "a whole number")
+        return _expect(value, int, "an integer")
     if isinstance(default, float):
         return float(cast(float, _expect(value, (int, float), "a number")))
     if _rule(declared).accepts_number and type(value) is int:
         return str(value)
     if isinstance(value, (date, time)):
-        # TOML has native date and time types. Treat them like the same value in quotes.
+        # TOML has native date and time types. Treat these values as if they had been quoted.
         return value.isoformat()
-    return _choice(str(_expect(value, str, "a string in quotes")), _rule(declared).choices)
+    return _choice(str(_expect(value, str, "a quoted string")), _rule(declared).choices)
 
 
 def _choice(text: str, choices: Iterable[str]) -> str:
-    """Return the allowed choice that matches the text, ignoring case, or the text itself if none matches."""
+    """Return the allowed choice that matches the text case-insensitively, or the original text if none does."""
     return next((each for each in choices if each.lower() == text.lower()), text)
 
 
@@ -209,11 +211,11 @@ def _convert_duration(value: object) -> float:
         return parse_duration(value)
     if value == 0 and not isinstance(value, bool):
         return 0.0
-    raise ValueError("must be a string with a unit")
+    raise ValueError("must be a duration string that includes a unit")
 
 
 def _convert_list(value: object) -> tuple[str, ...]:
-    """Accept a list of strings or, as etcd does, one string with commas."""
+    """Convert a list of strings, or a comma-separated string as used by etcd, to a tuple."""
     if isinstance(value, str):
         return tuple(part.strip() for part in value.split(",") if part.strip())
     if isinstance(value, list) and all(isinstance(part, str) for part in value):
@@ -228,11 +230,11 @@ def _example(declared: Field[Any]) -> str:
     return f"for example {key_of(declared.name)} = {toml_of(value)}"
 
 
-# --- checking and writing -----------------------------------------------------------------------
+# --- validation and writing ---------------------------------------------------------------------
 
 
 def check_section(section: Section, prefix: str = "") -> list[Problem]:
-    """Return a problem for each setting beyond its limits."""
+    """Return a problem for each setting whose value is outside its allowed range or choices."""
     problems = []
     for declared in fields(section):
         rule = declared.metadata.get("rule")
@@ -257,7 +259,7 @@ def _is_within(rule: Rule, value: object) -> bool:
 
 
 def write_section(section: Section, *, is_whole: bool) -> list[str]:
-    """Return ``key = value`` lines: every setting, or only those that differ from their default."""
+    """Format a section as ``key = value`` lines, omitting default values unless ``is_whole`` is true."""
     lines = []
     for declared in fields(section):
         rule = declared.metadata.get("rule")
@@ -270,7 +272,7 @@ def write_section(section: Section, *, is_whole: bool) -> list[str]:
 
 
 def toml_of(value: object) -> str:
-    """Return a value as TOML."""
+    """Format a value as TOML."""
     if isinstance(value, bool):
         return "true" if value else "false"
     if isinstance(value, str):

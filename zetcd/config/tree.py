@@ -1,4 +1,4 @@
-"""The whole configuration of one node: etcd's parameters and a section per actor.
+"""Defines a node's complete configuration, which consists of etcd's settings and one section per actor.
 
 Invariant: a `Config` is immutable. It is read once, validated as a whole, and then passed to the actors.
 """
@@ -35,8 +35,8 @@ from zetcd.config.urls import is_secure, parse_initial_cluster
 QUOTA_BYTES_DEFAULT = 2 * GIB
 #: Minimum size of the LMDB map. It reserves only address space, not memory or disk space.
 MAP_BYTES_MIN = 256 * GIB
-#: Size of the map as a multiple of the quota. Large values need contiguous pages, so the file can grow to three times
-#: the quota when their sizes keep changing.
+#: LMDB map size as a multiple of the quota. Large values require contiguous pages, so the file can grow to three times
+#: the quota if value sizes change frequently.
 _MAP_QUOTAS = 8
 
 
@@ -54,213 +54,233 @@ class MemberIdentity(NamedTuple):
 
     cluster_id: int
     member_id: NodeID
-    #: Ids and peer URLs of the members when this one joined. Later changes are recorded in the log.
+    #: The ids and peer URLs of the cluster's members at the time this member joined. Later changes are recorded in the
+    #: log.
     peers: tuple[tuple[NodeID, tuple[str, ...]], ...] = ()
 
 
 class PeerTunnel(NamedTuple):
-    """The local proxy through which a node's actors reach members with TLS."""
+    """The local proxy that a node's actors use to connect to other members over TLS."""
 
     #: The port of the SOCKS5 proxy on 127.0.0.1.
     port: int
-    #: The password, which only processes of the node know.
+    #: The proxy password, known only to the node's processes.
     key: str
-    #: The listening socket, which every process of the node inherits.
+    #: File descriptor of the listening socket, inherited by all of the node's processes.
     descriptor: int
 
 
-#: Leaves room for a socket's name within the kernel's limit of 107 bytes for its path.
+#: Maximum length of the socket directory path. This leaves room for the socket name within the kernel's 107-byte limit
+#: on socket paths.
 _PIPE_DIR_BYTES_MAX: Final = 88
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Config:
-    """The configuration of one node.
+    """The configuration for a single node.
 
-    Each attribute is etcd's parameter of that name. `loading.load_config` replaces empty values with their
-    defaults; a `Config()` made by hand still has the empty values.
+    Each attribute corresponds to the etcd setting of the same name. `loading.load_config` fills in defaults for empty
+    values, but constructing `Config()` directly leaves them empty.
     """
 
     # --- member ---------------------------------------------------------------------------
 
-    #: Name of this member; it must appear in ``initial-cluster``.
+    #: Name of this member. The name must appear in ``initial-cluster``.
     name: str = setting("default")
     #: Directory for the member's persistent data. Defaults to ``<name>.zetcd``.
     data_dir: str = setting("")
     #: Directory for the write-ahead log, ideally on a dedicated disk. Defaults to ``<data-dir>/wal``.
     wal_dir: str = setting("")
-    #: File with the keys that encrypt the store, the log, checkpoints and backups, listed newest first. All members
-    #: need the same keys. If empty, encryption at rest is disabled.
+    #: Path to a file containing the encryption keys for the store, log, checkpoints and backups, with the newest key
+    #: first. All members must have the same keys. If empty, encryption at rest is disabled.
     encryption_key_file: str = setting("")
-    #: Never write values unencrypted: refuse to start without keys, and refuse writes while a member lacks them.
-    #: Set it on every member.
+    #: Require encryption at rest, so that values are never written unencrypted. The member refuses to start without
+    #: encryption keys, and rejects writes while any member is missing them. Enable this setting on every member.
     encryption_required: bool = setting(False)
-    #: Directory for the control sockets. Defaults to ``<data-dir>/run`` if that path is short enough. It also holds the
-    #: sockets between actors if the member has no directory on a tmpfs.
+    #: Directory for the control sockets. Defaults to ``<data-dir>/run`` if that path is short enough. The sockets that
+    #: connect the actors are also created here if the member has no tmpfs directory.
     runtime_dir: str = setting("")
-    #: URLs on which this member listens for other members. Use ``https`` for TLS.
+    #: URLs to listen on for peer traffic. Use ``https`` to enable TLS.
     listen_peer_urls: tuple[str, ...] = setting(("tcp://127.0.0.1:2380",))
-    #: URLs on which this member listens for clients of the native protocol.
+    #: URLs to listen on for native protocol clients.
     listen_native_client_urls: tuple[str, ...] = setting(("tcp://127.0.0.1:2382",))
-    #: File with the secret key that encrypts the native protocol on all its URLs. Create it with ``zetcd keys``. If
-    #: empty, the protocol is unencrypted.
+    #: Path to the secret key used to encrypt the native protocol on all native client URLs. Generate the key with
+    #: ``zetcd keys``. If empty, native connections are unencrypted.
     native_key_file: str = setting("")
-    #: File with the public keys and user names of the clients that may connect when ``native-key-file`` is set. If
-    #: empty, any client that knows this member's public key may connect. Both files are reloaded when they change.
+    #: Path to a file listing the public keys and user names of the clients that are allowed to connect when
+    #: ``native-key-file`` is set. If empty, any client that knows this member's public key can connect. Both files are
+    #: reloaded when they change.
     native_client_keys_file: str = setting("")
-    #: Allow ``listen-native-client-urls`` beyond the loopback interface without ``native-key-file``. Anyone
-    #: on that network can then read and change passwords and values.
+    #: Allow non-loopback addresses in ``listen-native-client-urls`` even if ``native-key-file`` is not set. Anyone on
+    #: the network can then read and modify passwords and values.
     allow_clear_native_clients: bool = setting(False)
-    #: URLs on which this member listens for clients of the etcd API: gRPC, JSON, ``/health``, ``/version``.
+    #: URLs to listen on for etcd API clients. These URLs serve gRPC, JSON, ``/health`` and ``/version``.
     listen_client_urls: tuple[str, ...] = setting(("http://127.0.0.1:2379",))
-    #: URLs that serve HTTP/1.1 instead of gRPC. Defaults to ``listen-client-urls``.
+    #: URLs to listen on for HTTP/1.1 requests, as opposed to gRPC. Defaults to ``listen-client-urls``.
     listen_client_http_urls: tuple[str, ...] = setting(())
     #: Additional URLs that serve only /metrics, /health, /livez and /readyz.
     listen_metrics_urls: tuple[str, ...] = setting(())
-    #: Whether the etcd API is also served as JSON, under ``/v3/``.
+    #: Whether to also serve the etcd API as JSON under ``/v3/``.
     enable_grpc_gateway: bool = setting(True)
-    #: Mode of the web console at ``/console/``. With ``"edit"``, its users can change keys. The console needs
-    #: ``enable-grpc-gateway``.
+    #: Access mode for the web console at ``/console/``. Set to ``"edit"`` to allow console users to modify keys. The
+    #: console requires ``enable-grpc-gateway``.
     console: str = setting("read", choices=("off", "read", "edit"))
     #: Origins that may make cross-origin (CORS) requests. ``"*"`` allows any origin.
     cors: tuple[str, ...] = setting(("*",))
-    #: Host names accepted in HTTP requests without TLS. ``"*"`` accepts any host.
+    #: Host names that are accepted in non-TLS HTTP requests. ``"*"`` allows any host.
     host_whitelist: tuple[str, ...] = setting(("*",))
-    #: Serve ``/debug/pprof``, which explains how to profile a process.
+    #: Enable the ``/debug/pprof`` endpoint, which returns instructions for profiling a process.
     enable_pprof: bool = setting(False)
-    #: Level of detail of /metrics. ``extensive`` adds a latency histogram for each gRPC method.
+    #: Level of detail for /metrics. ``extensive`` adds a latency histogram for each gRPC method.
     metrics: str = setting("basic", choices=("basic", "extensive"))
-    #: Milliseconds between the leader's heartbeats. Set it to about the round-trip time between members.
+    #: Interval between leader heartbeats, in milliseconds. Set this to roughly the round-trip time between members.
     heartbeat_interval: int = setting(100, "ms", low=1, high=10_000)
-    #: Milliseconds that a follower waits to hear from a leader before it starts an election. As in etcd, it must be at
-    #: least five times ``heartbeat-interval``.
+    #: How long, in milliseconds, a follower waits without hearing from a leader before starting an election. As in
+    #: etcd, this must be at least five times ``heartbeat-interval``.
     election_timeout: int = setting(1000, "ms", low=5, high=50_000)
-    #: Whether a starting member may campaign before a whole election timeout has passed.
+    #: Whether a member that has just started may campaign without waiting for a full election timeout.
     initial_election_tick_advance: bool = setting(True)
-    #: Whether a member checks that it could win an election before it increases its term.
+    #: Whether a member checks that it could win an election before incrementing its term.
     pre_vote: bool = setting(True)
-    #: Number of applied entries between two checkpoints.
+    #: Number of applied entries between checkpoints.
     snapshot_count: int = setting(10_000, "entries", low=1, high=100_000_000)
-    #: Number of entries before a checkpoint that stay in the log, so that slow followers can catch up.
+    #: Number of log entries preceding a checkpoint that are retained so that slow followers can catch up.
     snapshot_catchup_entries: int = setting(5000, "entries", low=0, high=100_000_000)
-    #: Size of keys, values and history at which the NOSPACE alarm is raised. 0 means 2 GiB, and a negative value
-    #: disables the quota.
+    #: Raise the NOSPACE alarm when the total size of keys, values and history reaches this many bytes. If 0, the quota
+    #: is 2 GiB. A negative value disables the quota.
     quota_backend_bytes: int = setting(0, "bytes", high=1 << 46)
-    #: Clear the NOSPACE alarm automatically once every member uses less than 80% of its quota. etcd has no such option.
+    #: Automatically clear the NOSPACE alarm once every member is using less than 80% of its quota. This option does not
+    #: exist in etcd.
     auto_disarm_nospace: bool = setting(False)
     #: Maximum size of a request (etcd: 1.5 MiB). Requests larger than 10 MiB can delay heartbeats and cause elections.
     max_request_bytes: int = setting(
-        1536 * KIB, "bytes; more than one batch holds", low=1 * KIB, high=32 * MIB
+        1536 * KIB, "bytes; a request must fit in a single batch", low=1 * KIB, high=32 * MIB
     )
     #: Maximum number of operations in one transaction.
     max_txn_ops: int = setting(128, "operations", low=1, high=1_000_000)
     #: Maximum number of learners (non-voting members). A learner puts as much load on the leader as a voter does.
     max_learners: int = setting(1, "members", low=0, high=64)
 
-    #: Maximum number of concurrent calls on one etcd API connection.
+    #: Maximum number of concurrent calls per etcd API connection.
     max_concurrent_streams: int = setting(2**32 - 1, "calls", low=1, high=2**32 - 1)
-    #: Minimum interval between the pings of an etcd API client. A client that keeps pinging more often is disconnected.
+    #: Minimum interval that an etcd API client must wait between pings. Clients that repeatedly ping more often are
+    #: disconnected.
     grpc_keepalive_min_time: float = setting(
-        5.0, "more pings end its connection", low=0, high=86_400, is_duration=True
+        5.0, "clients that ping more often are disconnected", low=0, high=86_400, is_duration=True
     )
-    #: Idle time after which the member pings an etcd API client.
+    #: How long an etcd API connection may be idle before the member pings the client.
     grpc_keepalive_interval: float = setting(
         7200.0, "liveness", low=1, high=31_536_000, is_duration=True
     )
-    #: Time that a client has to answer a keep-alive ping.
+    #: How long to wait for a client to respond to a keep-alive ping.
     grpc_keepalive_timeout: float = setting(20.0, "liveness", low=1, high=86_400, is_duration=True)
 
     # --- clustering -----------------------------------------------------------------------
 
-    #: URLs at which the other members reach this one. Defaults to ``listen-peer-urls``.
+    #: Peer URLs to advertise to the other members. Defaults to ``listen-peer-urls``.
     initial_advertise_peer_urls: tuple[str, ...] = setting(())
-    #: URLs at which clients reach the etcd API. Defaults to ``listen-client-urls``.
+    #: URLs to advertise to etcd API clients. Defaults to ``listen-client-urls``.
     advertise_client_urls: tuple[str, ...] = setting(())
-    #: URLs at which clients reach the native protocol. Defaults to ``listen-native-client-urls``.
+    #: URLs to advertise to native protocol clients. Defaults to ``listen-native-client-urls``.
     advertise_native_client_urls: tuple[str, ...] = setting(())
-    #: The initial members of the cluster, as ``name=url,name=url``. Defaults to this member alone.
+    #: The initial cluster members, in the format ``name=url,name=url``. By default, the cluster consists of only this
+    #: member.
     initial_cluster: str = setting("")
-    #: Peer URLs of one or more members of a running cluster to join. The node looks up its own peer URLs in their
-    #: member list, and ignores ``initial-cluster``. A node that already has data skips this lookup.
+    #: Join a running cluster by contacting one or more of its members at these peer URLs. The node ignores
+    #: ``initial-cluster`` and instead looks up its own peer URLs in the cluster's member list. The lookup is skipped if
+    #: the node already has data.
     join: tuple[str, ...] = setting(())
-    #: ``new`` bootstraps a cluster, and ``existing`` joins a running one.
+    #: Set to ``new`` to bootstrap a cluster, or to ``existing`` to join a running cluster.
     initial_cluster_state: str = setting("new", choices=("new", "existing"))
-    #: Token from which the cluster and member ids are derived. It distinguishes clusters that use the same URLs.
+    #: Token used to derive the cluster and member ids. Use different tokens to distinguish clusters that have the same
+    #: URLs.
     initial_cluster_token: str = setting("etcd-cluster")
-    #: Refuse membership changes that would lose the quorum.
+    #: Reject membership changes that would cause a loss of quorum.
     strict_reconfig_check: bool = setting(True)
 
     # --- compaction and watches ---------------------------------------------------------------
 
-    #: Whether ``auto-compaction-retention`` is a time or a number of revisions.
+    #: Whether ``auto-compaction-retention`` is interpreted as a duration or as a number of revisions.
     auto_compaction_mode: str = setting("periodic", choices=("periodic", "revision"))
-    #: How much history automatic compaction keeps, or ``"0"`` to disable it. In ``revision`` mode, this is a number of
-    #: revisions. In ``periodic`` mode, it is a duration such as ``"1h30m"``, or a number of hours.
+    #: Amount of history that automatic compaction retains. In ``revision`` mode, this is a number of revisions. In
+    #: ``periodic`` mode, it is either a duration such as ``"1h30m"`` or a number of hours. Set to ``"0"`` to disable
+    #: automatic compaction.
     auto_compaction_retention: str = setting("0", accepts_number=True)
-    #: Maximum number of revisions removed in one compaction batch. Most batches are smaller, because writes must wait
-    #: while a batch runs.
+    #: Maximum number of revisions removed per compaction batch. Most batches are kept smaller than this because writes
+    #: are blocked while a batch is running.
     compaction_batch_limit: int = setting(1000, "revisions", low=1, high=1_000_000)
-    #: Pause after a full compaction batch. The pause is shorter after a smaller batch.
+    #: How long to pause after a full compaction batch. Smaller batches are followed by a shorter pause.
     compaction_sleep_interval: float = setting(0.01, "pause", low=0, high=86_400, is_duration=True)
-    #: Time without events after which a watcher gets a progress notification, if it asked for them.
+    #: Interval at which progress notifications are sent to idle watchers that have requested them.
     watch_progress_notify_interval: float = setting(
-        600.0, "etcd's floor is 100ms", low=0.1, high=86_400, is_duration=True
+        600.0, "etcd's minimum is 100ms", low=0.1, high=86_400, is_duration=True
     )
 
-    #: Interval within which the leader compares the members' stores, or ``"0s"`` to disable the check (etcd's default).
-    #: It is also the minimum interval between the starts of scrubbing rounds; with ``"0s"``, that interval is one
-    #: minute.
+    #: Maximum interval between corruption checks, in which the leader compares the members' stores. Set to ``"0s"`` to
+    #: disable the checks (etcd's default). Scrubbing rounds also start at most once per interval, or at most once per
+    #: minute if the value is ``"0s"``.
     corrupt_check_time: float = setting(
-        60.0, "a member that diverged must not serve for long", low=0, high=86_400, is_duration=True
+        60.0,
+        "limits how long a diverged member can keep serving requests",
+        low=0,
+        high=86_400,
+        is_duration=True,
     )
 
     # --- TLS for clients and members ----------------------------------------------------------
 
-    #: Cipher suites allowed for TLS 1.2, named as in Go. If empty, OpenSSL's defaults apply.
+    #: Cipher suites allowed for TLS 1.2, specified by their Go names. If empty, OpenSSL's defaults are used.
     cipher_suites: tuple[str, ...] = setting(())
-    #: Oldest version of TLS that is accepted.
+    #: Minimum TLS version to accept.
     tls_min_version: str = setting("TLS1.2", choices=("TLS1.2", "TLS1.3"))
-    #: Newest version of TLS that is accepted, or empty for no limit.
+    #: Maximum TLS version to accept. If empty, there is no maximum.
     tls_max_version: str = setting("", choices=("", "TLS1.2", "TLS1.3"))
-    #: Validity, in years, of the certificates that ``auto-tls`` generates.
+    #: Validity period, in years, of the certificates generated by ``auto-tls``.
     self_signed_cert_validity: int = setting(1, "years", low=1, high=100)
 
     # --- users --------------------------------------------------------------------------------
 
-    #: Type of token that a login returns: ``simple``, or a JSON Web Token configured as in
+    #: Type of token issued at login. Use ``simple``, or configure JSON Web Tokens with a value such as
     #: ``"jwt,sign-method=RS256,pub-key=/path,priv-key=/path,ttl=10m"``. If empty, password logins are disabled.
     auth_token: str = setting("simple")
-    #: Seconds without use after which a simple token expires.
+    #: How long, in seconds, a simple token may go unused before it expires.
     auth_token_ttl: int = setting(300, "seconds", low=1, high=31_536_000)
-    #: The bcrypt cost for hashing new passwords. Each increment doubles the time that a login takes.
-    bcrypt_cost: int = setting(10, "bcrypt's limits", low=4, high=31)
-    #: Number of passwords that are checked concurrently. 0 means one per core, limited to 8 and by the CPU quota.
+    #: The bcrypt cost factor for hashing new passwords. Increasing the cost by one doubles the login time.
+    bcrypt_cost: int = setting(10, "the range supported by bcrypt", low=4, high=31)
+    #: Number of passwords that can be verified concurrently. If 0, one worker is used per core, up to a maximum of 8
+    #: and subject to the CPU quota.
     password_workers: int = setting(0, "threads", low=0, high=256)
     #: Minimum number of characters in a new password. 0 means no minimum, as in etcd.
-    password_length_min: int = setting(0, "characters; bcrypt uses 72 bytes", low=0, high=72)
+    password_length_min: int = setting(
+        0, "characters; bcrypt uses only the first 72 bytes", low=0, high=72
+    )
 
     # --- logging and unsafe settings ------------------------------------------------------
 
-    #: Style of log lines: ``native``, or ``zap`` for lines that look like etcd's.
+    #: Logging style. Use ``native`` for zetcd's own style, or ``zap`` for output that resembles etcd's.
     logger: str = setting("native", choices=("native", "zap"))
-    #: Least severe level that is logged.
+    #: Minimum severity of the messages to log.
     log_level: str = setting("info", choices=("debug", "info", "warn", "error"))
-    #: ``json`` writes one JSON object per line, and ``console`` writes human-readable lines.
+    #: Log output format. Use ``json`` for one JSON object per line, or ``console`` for human-readable text.
     log_format: str = setting("json", choices=("json", "console"))
-    #: Where log lines are written: ``stderr``, ``stdout`` or file paths.
+    #: Destinations for log output: ``stderr``, ``stdout`` or file paths.
     log_outputs: tuple[str, ...] = setting(("stderr",))
     #: Log a warning when applying a batch or serving a read takes longer than this.
     warning_apply_duration: float = setting(
-        0.1, "all requests wait for it", low=0, high=86_400, is_duration=True
+        0.1, "a slow apply delays all requests", low=0, high=86_400, is_duration=True
     )
-    #: Log a warning when a request takes longer than this from its arrival to its response.
+    #: Log a warning when the time between receiving a request and responding to it exceeds this duration.
     warning_unary_request_duration: float = setting(
-        0.3, "clients notice", low=0, high=86_400, is_duration=True
+        0.3,
+        "threshold for latency that is noticeable to clients",
+        low=0,
+        high=86_400,
+        is_duration=True,
     )
-    #: Skip every fsync: a power loss then loses acknowledged writes. For tests only.
+    #: Disable all fsync calls. Acknowledged writes can then be lost in a power failure. Intended for testing only.
     unsafe_no_fsync: bool = setting(False)
 
-    # --- a section per actor ----------------------------------------------------------------
+    # --- per-actor sections -----------------------------------------------------------------
 
     raft: RaftConfig = field(default_factory=RaftConfig)
     wal: WalConfig = field(default_factory=WalConfig)
@@ -276,19 +296,19 @@ class Config:
     client_transport_security: TransportSecurity = field(default_factory=TransportSecurity)
     peer_transport_security: TransportSecurity = field(default_factory=TransportSecurity)
 
-    #: The identity of a member that joined a running cluster; None if it follows from the settings.
+    #: This member's identity if it joined a running cluster, or None if the identity is derived from the settings.
     identity: MemberIdentity | None = None
-    #: A random id that all processes of this run of the node share, or 0 before the node has started.
+    #: A random id generated each time the node starts and shared by all of its processes, or 0 before startup.
     start_id: int = 0
-    #: The private directory of the running node on a tmpfs, or empty if it has none.
+    #: The running node's private tmpfs directory, or an empty string if it has none.
     memory_dir: str = ""
     #: The running node's proxy for TLS connections to other members, or None if it has none.
     peer_tunnel: PeerTunnel | None = field(default=None, repr=False)
 
-    # --- what follows from it -----------------------------------------------------------------
+    # --- derived values -----------------------------------------------------------------------
 
     def initial_members(self) -> tuple[InitialMember, ...]:
-        """Return the founders of the cluster, sorted by id."""
+        """Return the cluster's initial members, sorted by id."""
         token = self.initial_cluster_token
         founders = parse_initial_cluster(self.initial_cluster).items()
         return tuple(
@@ -299,16 +319,17 @@ class Config:
         )
 
     def member_id(self) -> NodeID:
-        """Return the id of this member."""
+        """Return this member's id."""
         if self.identity is not None:
             return self.identity.member_id
-        # Use ``initial-cluster`` as the other members do, because the advertised URLs may be spelled differently.
+        # Take the URLs from ``initial-cluster``, as the other members do, because the advertised URLs may be written
+        # differently.
         founders = parse_initial_cluster(self.initial_cluster)
         own = founders.get(self.name, self.initial_advertise_peer_urls)
         return member_id_of(own, self.initial_cluster_token)
 
     def cluster_id(self) -> int:
-        """Return the id of the cluster."""
+        """Return the cluster id."""
         if self.identity is not None:
             return self.identity.cluster_id
         return cluster_id_of(member.id for member in self.initial_members())
@@ -321,24 +342,24 @@ class Config:
         return self.peer_transport_security.is_any_set or any(map(is_secure, urls))
 
     def raft_tick_seconds(self) -> float:
-        """Return the length of one tick of raft's clock."""
+        """Return the duration of one Raft clock tick, in seconds."""
         return self.heartbeat_interval / self.raft.ticks_per_heartbeat / 1000
 
     def election_ticks(self) -> Ticks:
-        """Return the election time-out in ticks, rounded up."""
+        """Return the election timeout in ticks, rounded up."""
         return math.ceil(
             self.election_timeout * self.raft.ticks_per_heartbeat / self.heartbeat_interval
         )
 
     def unstable_ticks_max(self) -> Ticks:
-        """Return how long a write may wait for the leader's own disk, in ticks."""
+        """Return how long a write to the leader's own disk may remain pending, in ticks."""
         return math.ceil(self.raft.unstable_seconds_max / self.raft_tick_seconds())
 
     def initial_election_ticks(self) -> Ticks:
         """Return how many ticks of the first election timeout are skipped at startup.
 
-        The member of a single-member cluster need not wait. Any other member waits two heartbeats for an existing
-        leader.
+        In a single-member cluster, there is no need to wait. Otherwise, the member waits two heartbeat intervals in
+        case there is already a leader.
         """
         if not self.initial_election_tick_advance:
             return 0
@@ -347,23 +368,26 @@ class Config:
         return max(0, self.election_ticks() - grace)
 
     def pipe_dir(self) -> str:
-        """Return the directory of the actors' sockets. Memory is preferred, as connecting can block on a disk."""
+        """Return the directory for the actors' sockets.
+
+        A tmpfs directory is preferred because connecting to a socket on disk can block.
+        """
         is_usable = 0 < len(os.fsencode(self.memory_dir)) <= _PIPE_DIR_BYTES_MAX
         return self.memory_dir if is_usable else self.runtime_dir
 
     def store_dir(self) -> str:
-        """Return the directory of the LMDB file, which the apply actor writes and other processes read."""
+        """Return the directory containing the LMDB file that the apply actor writes and other processes read."""
         return f"{self.memory_dir or self.data_dir}/db"
 
     def disk_store_dir(self) -> str:
-        """Return the on-disk directory of the LMDB file.
+        """Return the on-disk directory for the LMDB file.
 
-        It is used while the member is stopped, or if the store does not fit in memory.
+        The store is kept in this directory while the member is stopped, or if it does not fit in memory.
         """
         return f"{self.data_dir}/db"
 
     def snapshot_dir(self) -> str:
-        """Return the directory of the checkpoints."""
+        """Return the checkpoint directory."""
         return f"{self.data_dir}/member/snap"
 
     def quota_bytes(self) -> int | None:
@@ -373,16 +397,16 @@ class Config:
         return self.quota_backend_bytes or QUOTA_BYTES_DEFAULT
 
     def map_bytes(self) -> int:
-        """Return the size of the LMDB map. It is a multiple of 1 MiB, and exceeds any file that the quota allows."""
+        """Return the LMDB map size, a multiple of 1 MiB that exceeds the largest file size the quota allows."""
         size = _MAP_QUOTAS * (self.quota_bytes() or 0) + self.apply.map_headroom_bytes
         return max(MAP_BYTES_MIN, -(-size // MIB) * MIB)
 
     def request_timeout_seconds(self) -> float:
-        """Return the longest a request may take (etcd: 5 s + 2 x election time-out)."""
+        """Return the request timeout (etcd: 5 seconds plus twice the election timeout)."""
         return self.gateway.request_timeout or 5.0 + 2 * self.election_timeout / 1000
 
     def lease_ttl_seconds_min(self) -> int:
-        """Return the shortest TTL a lease may have (etcd: 1.5 x election time-out, rounded up)."""
+        """Return the minimum lease TTL (etcd: 1.5 times the election timeout, rounded up)."""
         return math.ceil(1.5 * self.election_timeout / 1000)
 
     def console_url(self) -> str:
@@ -406,7 +430,8 @@ class Config:
         return "\n\n".join("\n".join(block) for block in blocks if block) + "\n"
 
 
-#: The sections by attribute, in the order in which they are written; in a file with hyphens.
+#: Maps each section's attribute name to its class, in output order. In TOML files, section names use hyphens instead of
+#: underscores.
 SECTIONS = {
     "raft": RaftConfig,
     "wal": WalConfig,
@@ -425,7 +450,7 @@ assert set(SECTIONS) < {each.name for each in fields(Config)}
 
 
 def rule_of(key: str) -> Rule:
-    """Return the rule of a setting. ``key`` is its TOML key, prefixed with its section and a dot."""
+    """Return the validation rule for a setting, given its dotted TOML key (``section.name``)."""
     section, _, name = key.rpartition(".")
     kind = SECTIONS[section.replace("-", "_")] if section else Config
     declared = next(each for each in fields(kind) if key_of(each.name) == name)

@@ -1,4 +1,4 @@
-"""Parses URLs and ``initial-cluster``. It does no I/O."""
+"""Parses URLs and the ``initial-cluster`` setting. Performs no I/O."""
 
 from __future__ import annotations
 
@@ -9,17 +9,17 @@ from urllib.parse import urlsplit
 
 from zetcd.common.name_lookup import in_url, is_address
 
-#: Longest path of a socket that the kernel takes.
+#: Maximum socket path length that the kernel accepts.
 _SOCKET_PATH_BYTES_MAX: Final = 107
 _ANY_HOSTS: Final = ("0.0.0.0", "::", "*")  # noqa: S104 - recognised, not listened on
 
 
-#: The schemes of peer URLs. As in etcd, the scheme affects the member and cluster ids. The protocol is always ZeroMQ,
-#: which https wraps in TLS.
+#: Allowed schemes for peer URLs. As in etcd, the scheme affects the member and cluster ids. Peers always communicate
+#: over ZeroMQ, which is wrapped in TLS if the scheme is https.
 PEER_SCHEMES: Final = ("tcp", "http", "https")
-#: The schemes of client URLs for the etcd API.
+#: Allowed schemes for etcd API client URLs.
 CLIENT_SCHEMES: Final = ("http", "https", "unix", "unixs")
-#: The schemes that name a file instead of an address.
+#: Schemes that refer to a socket file rather than a network address.
 FILE_SCHEMES: Final = ("unix", "unixs")
 #: The schemes that use TLS.
 TLS_SCHEMES: Final = ("https", "unixs")
@@ -33,7 +33,7 @@ class HostPort(NamedTuple):
 
     @property
     def is_any_host(self) -> bool:
-        """Whether this is a wildcard address, which can be listened on but not advertised."""
+        """Whether this is a wildcard address, which is valid for listening but cannot be advertised."""
         return self.host in _ANY_HOSTS
 
     @property
@@ -43,7 +43,7 @@ class HostPort(NamedTuple):
 
     @property
     def is_loopback(self) -> bool:
-        """Whether only processes of this machine can connect."""
+        """Whether this is a loopback address, which only local processes can connect to."""
         try:
             return ipaddress.ip_address(self.host).is_loopback
         except ValueError:
@@ -56,10 +56,10 @@ class HostPort(NamedTuple):
 
 
 def parse_url(url: str, schemes: tuple[str, ...]) -> HostPort:
-    """Return host and port of ``url``.
+    """Parse ``url`` and return its host and port.
 
     Raises:
-        ValueError: the URL is not ``scheme://host:port`` with one of ``schemes``.
+        ValueError: the URL does not have the form ``scheme://host:port``, or its scheme is not in ``schemes``.
     """
     parts = urlsplit(url)
     if parts.scheme not in schemes:
@@ -69,14 +69,14 @@ def parse_url(url: str, schemes: tuple[str, ...]) -> HostPort:
     except ValueError:
         port = 0
     if not parts.hostname or not port:
-        raise ValueError("must be scheme://host:port with a port between 1 and 65535")
+        raise ValueError("must have the form scheme://host:port, with a port between 1 and 65535")
     if parts.path not in ("", "/") or parts.query or parts.fragment or parts.username:
-        raise ValueError("must end after the port")
+        raise ValueError("must contain only a scheme, host and port")
     return HostPort(decoded_host(parts.hostname), port)
 
 
 def decoded_host(host: str) -> str:
-    """Return a host with its zone unescaped: ``%25eth0`` becomes ``%eth0``."""
+    """Unescape the IPv6 zone in a host, so that ``%25eth0`` becomes ``%eth0``."""
     return host.replace("%25", "%", 1) if ":" in host else host
 
 
@@ -92,40 +92,41 @@ def is_secure(url: str) -> bool:
 
 
 def names_file(url: str) -> bool:
-    """Return whether a URL names a socket in the file system."""
+    """Return whether a URL refers to a Unix socket file."""
     return url.partition("://")[0] in FILE_SCHEMES
 
 
 def socket_path(url: str) -> str:
-    """Return the file that a ``unix://`` or ``unixs://`` URL names.
+    """Return the socket path from a ``unix://`` or ``unixs://`` URL.
 
-    Everything after the slashes is the path, so ``unix://a.sock`` is relative, as in etcd.
+    As in etcd, everything after ``://`` is treated as the path, so ``unix://a.sock`` refers to a relative path.
 
     Raises:
-        ValueError: the URL has no path, or a path that the kernel does not accept.
+        ValueError: the path is missing or exceeds the kernel's length limit.
     """
     _, _, path = url.partition("://")
     if not path:
-        raise ValueError("must name a file after unix://")
+        raise ValueError("must include a socket path after unix://")
     if len(path.encode()) > _SOCKET_PATH_BYTES_MAX:
-        raise ValueError(f"names a file of more than {_SOCKET_PATH_BYTES_MAX} bytes")
+        raise ValueError(f"has a socket path longer than {_SOCKET_PATH_BYTES_MAX} bytes")
     return path
 
 
 def peer_endpoint(url: str) -> str:
-    """Return the ZeroMQ endpoint of a peer URL, over TCP.
+    """Convert a peer URL to a ZeroMQ TCP endpoint.
 
     Raises:
-        ValueError: the host is a name, which ZeroMQ would look up in the thread that serves all connections.
+        ValueError: the URL contains an unresolved host name. ZeroMQ would resolve it on the thread that handles all
+            connections.
     """
     address = parse_url(with_address(url), PEER_SCHEMES)
     if address.is_name:
-        raise ValueError(f"{address.host} has not been looked up")
+        raise ValueError(f"host name {address.host} has not been resolved")
     return f"tcp://{in_url(address.host)}:{address.port}"
 
 
 def check_listen_host(host: str) -> None:
-    """Refuse host names, as etcd does, because listening needs an address of this machine.
+    """Reject host names, as etcd does, because a listener must bind to a local address.
 
     Raises:
         ValueError: ``host`` is neither an IP address nor ``localhost``.
@@ -135,18 +136,18 @@ def check_listen_host(host: str) -> None:
     try:
         ipaddress.ip_address(host)
     except ValueError:
-        raise ValueError("must have an IP address or localhost as its host") from None
+        raise ValueError("must use an IP address or localhost as the host") from None
 
 
 def with_address(url: str) -> str:
-    """Return ``url`` in the form that ZeroMQ binds, with 127.0.0.1 for localhost and any zone unescaped."""
+    """Prepare ``url`` for a ZeroMQ bind by replacing localhost with 127.0.0.1 and unescaping any IPv6 zone."""
     return url.replace("://localhost:", "://127.0.0.1:", 1).replace("%25", "%", 1)
 
 
 def may_lead_to_the_same(urls: Iterable[str], others: Iterable[str]) -> bool:
-    """Return whether differently written peer URLs may resolve to the same endpoints.
+    """Return whether two different lists of peer URLs could resolve to the same endpoints.
 
-    A host name may match an address. Names are resolved when the node starts.
+    A host name is treated as a possible match for an IP address, because names are not resolved until the node starts.
     """
     left, right = set(urls) - set(others), set(others) - set(urls)
     try:
@@ -157,25 +158,25 @@ def may_lead_to_the_same(urls: Iterable[str], others: Iterable[str]) -> bool:
 
 
 def _ends(urls: Iterable[str]) -> list[tuple[str, int | None]]:
-    """Return the sorted schemes and ports, which do not depend on name resolution."""
+    """Return the URLs' (scheme, port) pairs in sorted order. These do not depend on name resolution."""
     return sorted((url.partition("://")[0], urlsplit(url).port) for url in urls)
 
 
 def parse_initial_cluster(text: str) -> dict[str, tuple[str, ...]]:
-    """Parse ``name=url,name=url`` into the peer URLs of each member name. A name may repeat.
+    """Parse ``name=url,name=url`` into a mapping from member name to peer URLs. Names may be repeated.
 
     Raises:
-        ValueError: a part is not ``name=url``.
+        ValueError: an item does not have the form ``name=url``.
     """
     members: dict[str, tuple[str, ...]] = {}
     for part in filter(None, (each.strip() for each in text.split(","))):
         name, equals, url = part.partition("=")
         if not equals or not name or not url:
-            raise ValueError(f'"{part}" is not name=url')
+            raise ValueError(f'expected name=url, but got "{part}"')
         members[name] = (*members.get(name, ()), url)
     return members
 
 
 def format_initial_cluster(members: dict[str, tuple[str, ...]]) -> str:
-    """Return the text that `parse_initial_cluster` reads as ``members``."""
+    """Format ``members`` as an ``initial-cluster`` value. This is the inverse of `parse_initial_cluster`."""
     return ",".join(f"{name}={url}" for name, urls in members.items() for url in urls)

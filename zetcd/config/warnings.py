@@ -1,4 +1,4 @@
-"""Warns about settings that are valid but probably unintended. It does no I/O."""
+"""Warns about settings that are valid but probably unintended. Performs no I/O."""
 
 from __future__ import annotations
 
@@ -13,14 +13,14 @@ from zetcd.config.tree import Config
 from zetcd.config.urls import CLIENT_SCHEMES, PEER_SCHEMES, HostPort, names_file, parse_url
 from zetcd.errors import Problem
 
-#: As in etcd, larger requests delay heartbeats.
+#: Recommended maximum request size, as in etcd. Larger requests delay heartbeats.
 _REQUEST_BYTES_RECOMMENDED: Final = 10 * MIB
 _ADVERTISED: Final = (
     ("initial_advertise_peer_urls", PEER_SCHEMES, "other members"),
     ("advertise_client_urls", CLIENT_SCHEMES, "clients on other machines"),
     ("advertise_native_client_urls", ("tcp",), "clients on other machines"),
 )
-#: Each row has the advertised URLs, the listen URLs, and who connects to them.
+#: Tuples of (advertise URL setting, listen URL setting, allowed schemes, description of who connects).
 _PAIRS: Final = (
     ("initial-advertise-peer-urls", "listen-peer-urls", PEER_SCHEMES, "the other members"),
     ("advertise-client-urls", "listen-client-urls", CLIENT_SCHEMES, "clients"),
@@ -29,41 +29,43 @@ _PAIRS: Final = (
 
 
 def config_warnings(config: Config) -> Iterator[Problem]:
-    """Yield the warnings about a valid configuration."""
+    """Yield any warnings for a configuration that has passed validation."""
     for attribute, schemes, who in _ADVERTISED:
         for url in getattr(config, attribute):
             if not names_file(url) and parse_url(url, schemes).is_any_host:
                 yield Problem(
                     key_of(attribute),
                     shown(url),
-                    f"stands for every interface: {who} cannot connect to it",
-                    "write an address of this machine",
+                    f"is a wildcard address, so {who} cannot connect to it",
+                    "specify one of this machine's addresses",
                 )
     yield from unreachable(config)
     if config.max_request_bytes > _REQUEST_BYTES_RECOMMENDED:
         yield Problem(
             "max-request-bytes",
             str(config.max_request_bytes),
-            "large requests delay heartbeats, and may cause elections",
-            f"at most {_REQUEST_BYTES_RECOMMENDED} is recommended",
+            "large requests delay heartbeats and may trigger elections",
+            f"the recommended maximum is {_REQUEST_BYTES_RECOMMENDED}",
         )
     yield from _slowed_disk(config)
     yield from _cipher_suites(config)
     tokens = parse_auth_token(config.auth_token)
     for name in tokens.unknown if tokens else ():
-        yield Problem("auth-token", name, "is not a token option, and is ignored", "remove it")
+        yield Problem(
+            "auth-token", name, "is not a recognized token option and will be ignored", "remove it"
+        )
 
 
 def _cipher_suites(config: Config) -> Iterator[Problem]:
     for name in config.cipher_suites:
         if name in OBSOLETE_NAMES:
-            yield Problem("cipher-suites", name, "is obsolete, and is ignored", "remove it")
+            yield Problem("cipher-suites", name, "is obsolete and will be ignored", "remove it")
     if config.cipher_suites and not openssl_ciphers(config.cipher_suites):
         yield Problem(
             "cipher-suites",
             shown(config.cipher_suites),
-            "has no usable suite of TLS 1.2, so the default ones are offered",
-            'name one, or replace the setting by tls-min-version = "TLS1.3"',
+            "contains no usable TLS 1.2 cipher suites, so the defaults will be used",
+            'add a TLS 1.2 cipher suite, or replace this setting with tls-min-version = "TLS1.3"',
         )
 
 
@@ -73,7 +75,7 @@ def _slowed_disk(config: Config) -> Iterator[Problem]:
             yield Problem(
                 f"wal.{key_of(attribute)}",
                 shown(value),
-                "delays every write: it is for tests of slow disks only",
+                "delays every write and is intended only for simulating slow disks in tests",
                 "remove it",
             )
 
@@ -81,9 +83,10 @@ def _slowed_disk(config: Config) -> Iterator[Problem]:
 def unreachable(config: Config) -> Iterator[Problem]:
     """Yield a problem for each URL list that other machines cannot reach.
 
-    These are the addresses that the member advertises but does not listen on.
+    A list is reported if the member advertises an external address but only listens on loopback addresses.
 
-    This is not an error, because a proxy or a tunnel may be in between. Usually, however, a setting is missing.
+    A mismatch usually means that a setting is missing. It is not treated as an error because a proxy or tunnel may be
+    forwarding the connections.
 
     Args:
         config: a complete and valid configuration.
@@ -101,9 +104,9 @@ def unreachable(config: Config) -> Iterator[Problem]:
             yield Problem(
                 listening,
                 ", ".join(getattr(config, listening.replace("-", "_"))),
-                f"is reachable only from this machine, but {told} sends {whom} to {remote[0].host}",
-                f'set {listening} = ["{scheme}://0.0.0.0:{remote[0].port}"], '
-                "unless something forwards connections",
+                f"is only reachable from this machine, but {told} directs {whom} to {remote[0].host}",
+                f'set {listening} = ["{scheme}://0.0.0.0:{remote[0].port}"], unless a proxy or tunnel forwards '
+                "the connections",
             )
 
 

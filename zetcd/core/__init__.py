@@ -1,13 +1,13 @@
-"""The cores, which make a member's decisions and never wait.
+"""Contains the cores, which implement a member's decision logic and never block.
 
-A core opens no socket or file, reads no clock and draws no random number: its actor passes all of these in.
-So the simulator can run whole clusters on one thread, and repeat any run from its seed.
+A core never opens sockets or files, reads the clock, or generates random numbers. Its actor supplies all of these
+inputs. This allows the simulator to run entire clusters on a single thread and to reproduce any run from its seed.
 
-    raft        consensus                          wal            the log's format and its recovery
-    apply       executes the log                   mvcc           keys, their history and its compaction
-    lease       leases                             watch          events for watchers
-    auth        users, roles and permissions       membership     member changes and the cluster version
-    checkpoint  checkpoints and their transfer     etcd_snapshot  etcd's snapshot files
-    repair      finds and repairs damage           archive        continuous backup
-    standby     the phases of a standby
+    raft        consensus                          wal            log format and recovery
+    apply       log entry execution                mvcc           keys, key history and compaction
+    lease       leases                             watch          watch event delivery
+    auth        users, roles and permissions       membership     membership and cluster version
+    checkpoint  checkpoint creation and transfer   etcd_snapshot  etcd snapshot files
+    repair      damage detection and repair        archive        continuous backup
+    standby     standby cluster phases
 """

@@ -1,4 +1,4 @@
-"""Decides how a cluster switches between standby and primary. This module performs no I/O.
+"""The state machine that switches a cluster between standby and primary. This module performs no I/O.
 
     standby   open ── HOLD ──► held ── all CONFIRM, PROMOTE ──► primary, open
                 ▲                └── ABANDON ──► abandoned ─┐
@@ -8,8 +8,10 @@
                 ▲── RESUME ─────┘
 
 Invariants
-    - An attempt holds a cluster at most once: HOLD needs a higher number than any before it.
-    - An attempt that was abandoned never promotes. So the source may take writes again after ABANDON, and not before.
+    - Each cutover attempt can put a cluster on hold only once, because HOLD requires a higher attempt number than any
+      used before.
+    - An abandoned attempt can never promote the standby. The source may therefore resume accepting writes after
+      ABANDON, but not before.
 
     >>> record = StandbyRecord(is_standby=True, peer=7)
     >>> record, _ = switch(record, SwitchRequest(SwitchAction.HOLD, 1, 7), (1, 2), 40)
@@ -28,10 +30,11 @@ from msgspec.structs import replace
 from zetcd.common.scalars import NodeID, Revision
 from zetcd.messages.standby import Phase, StandbyRecord, SwitchAction, SwitchRequest
 
-#: A forced promotion skips this many revisions, more than the source can have written since the last contact.
+#: Number of revisions that a forced promotion skips. This is more than the source could have written since the last
+#: contact.
 FORCED_REVISIONS: Final = 1_000_000_000
 
-#: The phase that each action requires on a standby and on a primary. FORCE is allowed in any phase.
+#: The phase that a standby or primary must be in for each action. FORCE is allowed in any phase.
 _NEEDED: Final = {
     (SwitchAction.HOLD, True): Phase.OPEN,
     (SwitchAction.HOLD, False): Phase.OPEN,
@@ -46,7 +49,7 @@ _NEEDED: Final = {
 
 
 class Clients(Enum):
-    """How a standby treats connections to the addresses that it has taken over from its source."""
+    """How a standby handles connections to the addresses that it has taken over from its source."""
 
     WAITING = "waiting"
     PASSED = "passed"
@@ -56,35 +59,36 @@ class Clients(Enum):
 def switch(
     record: StandbyRecord, request: SwitchRequest, members: Sequence[NodeID], revision: Revision
 ) -> tuple[StandbyRecord, str]:
-    """Return the record after a request, and the reason for a refusal, which is empty on success.
+    """Apply a switch request, and return the resulting record and a rejection reason (empty on success).
 
     Args:
-        record: the record before the request.
-        request: the entry's request.
+        record: the standby record before the request is applied.
+        request: the request from the log entry.
         members: all members of this cluster, including learners.
-        revision: the store's revision.
+        revision: the current store revision.
     """
     action = request.action
     if action is SwitchAction.GET:
         return record, ""
     if action is SwitchAction.RESUME and _is_before_hold(record, request):
-        # Use up the attempt's number, so that a hold that is still in flight is refused.
+        # Mark the attempt number as used, so that a HOLD request that is still in flight will be rejected.
         return replace(record, attempt=request.attempt), ""
     refusal = _refusal(record, request) or _unready(record, request, members, revision)
     return (record, refusal) if refusal else (_after(record, request, revision), "")
 
 
 def unconfirmed(record: StandbyRecord, members: Sequence[NodeID]) -> list[NodeID]:
-    """Return the members that have not confirmed the cutover hold yet."""
+    """Return the members that have not yet confirmed that they are on hold for the cutover."""
     is_held = record.phase is Phase.HELD
     return [each for each in members if is_held and each not in record.confirmed]
 
 
 def clients_of(record: StandbyRecord, *, is_current: bool) -> Clients:
-    """Return whether a member with ``pass-to`` forwards clients, serves them, or makes them wait.
+    """Decide whether a member configured with ``pass-to`` forwards clients, serves them or makes them wait.
 
-    ``is_current`` means that the member has applied a read index since it started. Without that, it may have confirmed
-    a hold that its store has lost. A cluster that was never a standby must not serve the source's addresses.
+    ``is_current`` indicates that the member has caught up to a read index since it started. Until then, its store may
+    be missing a hold that the member previously confirmed. A cluster that has never been a standby must not serve
+    clients on the source's addresses.
     """
     if not passes_through(record):
         return Clients.SERVED if record.revision else Clients.WAITING
@@ -92,7 +96,10 @@ def clients_of(record: StandbyRecord, *, is_current: bool) -> Clients:
 
 
 def passes_through(record: StandbyRecord) -> bool:
-    """Return whether clients are forwarded to the source at ``pass-to``. The first promotion ends that for good."""
+    """Return whether clients are forwarded to the source at ``pass-to``.
+
+    Forwarding stops permanently after the first promotion.
+    """
     return record.is_standby and not record.revision
 
 
@@ -102,7 +109,7 @@ def _is_before_hold(record: StandbyRecord, request: SwitchRequest) -> bool:
 
 
 def _refusal(record: StandbyRecord, request: SwitchRequest) -> str:
-    """Return why a request does not match the cluster's role, peer, phase or attempt, or "" if it does."""
+    """Check a request against the cluster's role, peer, phase and attempt, and return an error message or ""."""
     action, role = request.action, "standby" if record.is_standby else "primary"
     is_forced = action is SwitchAction.FORCE and record.is_standby
     needed = record.phase if is_forced else _NEEDED.get((action, record.is_standby))
@@ -123,7 +130,7 @@ def _refusal(record: StandbyRecord, request: SwitchRequest) -> str:
 def _unready(
     record: StandbyRecord, request: SwitchRequest, members: Sequence[NodeID], revision: Revision
 ) -> str:
-    """Return why the role cannot change yet, or "" if it can."""
+    """Return the reason why the cluster cannot change its role yet, or "" if it can."""
     if request.action not in (SwitchAction.PROMOTE, SwitchAction.DEMOTE):
         return ""
     if request.revision != revision:

@@ -1,9 +1,10 @@
-"""The gateway's core: it validates clients' requests, batches writes, serves reads and tracks pending requests.
+"""The gateway core, which validates requests, batches writes, serves reads and tracks pending requests.
 
 How it works
-    A gateway turns many small requests into few messages to other actors. Its core has no sockets or clocks: frames
-    and messages go in, and once per turn `ready` returns everything that must be sent. The requests of one turn are
-    sent together, so batches grow automatically under load:
+    A gateway combines many small client requests into a few messages for the other actors. The core does not use
+    sockets or clocks. It takes frames and messages as input, and `ready` is called once per event loop iteration to
+    collect everything that needs to be sent. Requests that arrive in the same iteration are sent together, so batches
+    grow automatically under load:
 
         mutations       → one proposal of all of them → raft; results come from apply, body by body,
                           and leave without having been decoded
@@ -12,16 +13,17 @@ How it works
         keep-alives     → one question for all of them → the leader's lessor
         watch frames    → watch and back, without decoding the events
 
-    `service` is independent of the protocol. Its `submit` takes clients' requests, and its `step` takes messages
-    from inside the node. `native` implements the native protocol, and `etcd` the etcd API.
+    `service` is protocol-independent. It receives client requests through `submit`, and messages from the node's other
+    actors through `step`. `native` implements the native protocol, and `etcd` implements the etcd API.
 
 Worked example
-    Suppose that 100 clients put at the same time, and 30 frames arrive in one turn. They become one `Propose` with 30
-    requests. Up to four proposals may be in flight; later requests wait and form a larger batch. The apply actor
-    returns 30 response bodies, and the gateway adds a header to each and sends it. For a get, the gateway requests the
-    commit index, opens a view of the store, checks that the index has been applied, and reads.
+    Suppose that 100 clients send puts at the same time, and 30 of the frames arrive in the same event loop iteration.
+    The gateway combines them into a single `Propose` with 30 requests. Up to four proposals can be in flight; after
+    that, requests queue up and form a larger batch. The apply actor returns 30 response bodies, and the gateway adds a
+    header to each one and sends it. To serve a get, the gateway requests the commit index, opens a view of the store,
+    checks that the index has been applied, and reads the key.
 
-When something dies
+Failure handling
     raft or apply   pending proposals get "request timed out", and may or may not have been applied
     the leader      the same, but only for proposals that its successor does not have. A marker goes through
                     the next read round. When apply has reached the index of that round, older proposals
@@ -30,7 +32,7 @@ When something dies
     the gateway     clients reconnect; it keeps nothing worth saving
 
 Limits
-    A request is validated and encoded in a single turn, even the largest nested transaction.
+    Every request, even the largest nested transaction, is validated and encoded within a single event loop iteration.
 """
 
 from zetcd.gateway.options import GatewayOptions

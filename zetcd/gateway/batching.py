@@ -1,18 +1,18 @@
-"""Batches many mutations into few proposals, and distributes each proposal's results to its requests.
+"""Batches mutations into proposals, and routes the results back to the individual requests.
 
-Requests collect until `ProposalQueue.take` is called, once per turn of the actor. While fewer than
-``batches_inflight_max`` proposals are unanswered, the collected requests are sent at once. Otherwise they wait
-for an answer, and the batches grow: the slower the cluster, the larger the batch.
+Requests accumulate until the actor calls `ProposalQueue.take`, which it does once per event loop iteration. If fewer
+than ``batches_inflight_max`` proposals are in flight, the queued requests are sent immediately. Otherwise they wait for
+a proposal to complete, so batches get larger as the cluster gets slower.
 
-Without a leader, native requests are refused, and their clients try another member. etcd's clients do not retry
-writes, so their requests wait here, as in etcd, until there is a leader or they time out. The same applies while
-raft is at one of its limits.
+When there is no leader, native requests are rejected so that the client can try another member. etcd clients do not
+retry writes, so, as in etcd, their requests remain queued until a leader is elected or they time out. Requests are
+handled in the same way when the raft actor has reached one of its limits.
 
 Invariants
-    - A request is in exactly one batch, and a batch is proposed once: a proposal that may have been
-      accepted is never repeated.
-    - If the outcome is unknown, the client is told so (`Timeout`, `UnknownOutcome`: AMBIGUOUS); a refusal
-      before the proposal was accepted anywhere is SAFE.
+    - Each request belongs to exactly one batch, and each batch is proposed only once. A proposal that may have been
+      accepted is never retried.
+    - An unknown outcome is reported to the client as `Timeout` or `UnknownOutcome`, with the retry class AMBIGUOUS. If
+      a proposal is rejected before any member has accepted it, the retry class is SAFE.
 """
 
 from __future__ import annotations
@@ -38,24 +38,27 @@ from zetcd.messages.kv import CompactionRequest, PutRequest
 from zetcd.messages.limits import Budget
 from zetcd.messages.node import ApplyResults, Proposal, ProposalBatch, Propose, ProposeRefused
 
-#: The size limit of the requests waiting to be proposed. Native clients retry refused requests, but etcd's clients
+#: Maximum total size of the requests waiting to be proposed. Native clients retry rejected requests, but etcd clients
 #: do not. The etcd gateway therefore applies backpressure much earlier (`is_backed_up`), and uses
 #: ``request_memory_bytes_max`` as its hard limit.
 QUEUE_BYTES_MAX: Final = 64 * 1024 * 1024
-#: Requests up to this size are exempt from byte-based backpressure, because ``pending_requests_max`` bounds them.
+#: Requests up to this size are exempt from byte-based backpressure, because ``pending_requests_max`` already limits
+#: their number.
 SMALL_REQUEST_BYTES: Final = 1024
-#: A request above this size is bulky: it keeps each actor busy for long enough to delay other writes.
+#: Requests larger than this are considered bulky, because they keep each actor busy long enough to delay other writes.
 BULKY_REQUEST_BYTES: Final = 64 * 1024
 #: Bulky writes are never throttled below this rate. At lower rates, the bottleneck is the network or a disk, and
 #: other writes are not delayed.
 _BULKY_BYTES_PER_SECOND_MIN: Final = 20 * 1024 * 1024
-#: Bulky writes are throttled for this long after each ordinary write.
+#: Bulky writes are throttled for this long after each normal-sized write.
 _GIVE_WAY_SECONDS: Final = 1.0
-#: Delay before a refused batch is proposed again. A known leader may not be ready yet, or may be at a limit.
+#: How long to wait before retrying a rejected batch. Even if the leader is known, it may not be ready yet or may have
+#: reached a limit.
 AGAIN_SECONDS: Final = 0.05
-#: The maximum number of callers that a batch can record. It limits the batch size while authentication is on.
+#: The maximum number of callers that a batch can record. This also limits the batch size when authentication is
+#: enabled.
 CALLERS_MAX: Final = 256
-#: Overhead of a queued request, in addition to its body.
+#: Overhead per queued request, excluding the request body.
 _REQUEST_OVERHEAD_BYTES: Final = 64
 _SMALL_BYTES: Final = SMALL_REQUEST_BYTES + _REQUEST_OVERHEAD_BYTES
 
@@ -63,17 +66,20 @@ _SMALL_BYTES: Final = SMALL_REQUEST_BYTES + _REQUEST_OVERHEAD_BYTES
 _PASSING_REFUSALS: Final = (NoLeader.number, RequestTooManyRequests.number)
 _NOBODY: Final = Caller()
 _USER_WANTED: Final = error_body(UserEmpty())
-#: Resubmits a request that has had no effect.
+#: A callback that resubmits a request that had no effect.
 AskAgain = Callable[[Pending], None]
 
 
 def wants_user(pending: Pending, refusal: bytes | msgspec.Raw) -> bool:
-    """Whether a request was refused for lack of a caller, because this gateway thought authentication was off."""
+    """Return whether a request was rejected because it had no caller.
+
+    This happens if the gateway assumed that authentication was disabled.
+    """
     return pending.caller is None and bytes(refusal) == _USER_WANTED
 
 
 def callers_of(pendings: Sequence[Pending]) -> tuple[tuple[Caller, ...], bytes]:
-    """Encode the callers of these requests for a `ProposalBatch`, which holds up to `CALLERS_MAX` distinct ones."""
+    """Encode the requests' callers for a `ProposalBatch`, which supports up to `CALLERS_MAX` distinct callers."""
     first = pendings[0].caller
     if all(pending.caller is first for pending in pendings):
         return (() if first is None else (first,)), b""
@@ -85,7 +91,7 @@ def callers_of(pendings: Sequence[Pending]) -> tuple[tuple[Caller, ...], bytes]:
 
 
 def _needs_budgets(requests: tuple[Proposal, ...]) -> bool:
-    """Whether any request in a batch reads from the store. A plain put does not."""
+    """Return whether any request in a batch reads from the store. A plain put does not."""
     for request in requests:  # noqa: SIM110 - a generator would cost every put more
         if type(request) is not PutRequest or request.prev_kv or request.ignore_value:
             return True
@@ -93,7 +99,7 @@ def _needs_budgets(requests: tuple[Proposal, ...]) -> bool:
 
 
 def is_physical_compaction(pending: Pending) -> bool:
-    """Return whether a request is a physical compaction, whose batch is answered only after history is removed."""
+    """Return whether a request is a physical compaction, which completes only after the history is removed."""
     request = pending.request
     return type(request) is CompactionRequest and request.physical
 
@@ -106,9 +112,9 @@ class _Batch:
     #: The term in which the batch was proposed.
     term: Term
     proposed_at: float
-    #: The time by which every request in the batch has timed out.
+    #: The latest deadline of any request in the batch.
     expires: float
-    #: Whether the batch counts towards ``batches_inflight_max``.
+    #: Whether the batch counts toward ``batches_inflight_max``.
     holds_slot: bool = True
     size_bytes: int = 0
 
@@ -124,13 +130,13 @@ class ProposalQueue:
         *,
         awaits_leader: bool = False,
     ) -> None:
-        """Start empty.
+        """Create an empty queue.
 
         Args:
             options: the gateway's options.
             replies: receives the outcome of each request.
-            ask_again: resubmits a request that the apply actor refused because it had no caller.
-            awaits_leader: let requests wait until there is a leader, as etcd does, instead of refusing them.
+            ask_again: resubmits a request that the apply actor rejected because it had no caller.
+            awaits_leader: whether to queue requests until there is a leader, as etcd does, instead of rejecting them.
         """
         self._replies = replies
         self._ask_again = ask_again
@@ -147,36 +153,36 @@ class ProposalQueue:
         self._waiting_bytes = 0
         #: The total size of the large requests in the queue.
         self._large_bytes = 0
-        #: When the last non-bulky write began.
+        #: The start time of the most recent non-bulky write.
         self._ordinary_at = float("-inf")
-        #: The latest time until which throttling may delay the next bulky write.
+        #: Throttling cannot delay the next bulky write beyond this time.
         self._bulky_due_at = 0.0
         self._batches: dict[int, _Batch] = {}
         self._slots_used = 0
-        #: The start of the current period in which proposals were sent and none was answered.
+        #: The time of the first proposal sent since the most recent result, or infinity if there is none.
         self._unanswered_since = float("inf")
         self._awaits_leader = awaits_leader
         self._has_leader = False
-        #: The monotonic time until which proposals are paused, or 0 if they are not.
+        #: The monotonic time until which proposals are paused, or 0 if they are not paused.
         self._again_at = 0.0
         self._last_batch_id = 0
         self._term: Term = 0
-        #: Returns the cost limit of a user's request. It is None while any member lacks support for cost limits,
-        #: and log entries then omit them.
+        #: Returns the per-request cost limit for a user. This is None until all members support cost limits, and in the
+        #: meantime log entries omit them.
         self.budget_of: Callable[[str], Budget] | None = None
-        #: Whether any session has enabled fencing. Only then can the queue hold write ids or fence requests.
+        #: Whether any session has enabled fencing. If not, the queue cannot contain write ids or fence requests.
         self.is_fencing = False
         #: These counters are reported in the gateway's status.
         self.batches_count = 0
         self.requests_count = 0
         self.failed_count = 0
-        #: The number of batches that the apply actor has answered.
+        #: The number of batches for which the apply actor has returned results.
         self.results_count = 0
         #: The number of batches in which a write succeeded while its client was still waiting.
         self.written_count = 0
 
     def add(self, pending: Pending) -> None:
-        """Queue a checked mutation.
+        """Add a validated mutation to the queue.
 
         Raises:
             RequestTooManyRequests: the queue is full.
@@ -194,9 +200,10 @@ class ProposalQueue:
             self._bulky_due_at = pending.started + size / _BULKY_BYTES_PER_SECOND_MIN
 
     def bulky_waits_until(self) -> float:
-        """Return when the next bulky write may begin. An answered proposal can end the wait earlier.
+        """Return the time at which the next bulky write may start. The wait can end early if a proposal completes.
 
-        Every write waits for earlier log entries, so bulky writes are throttled while ordinary writes are arriving.
+        Every write has to wait for the log entries ahead of it, so bulky writes are throttled as long as normal-sized
+        writes are arriving.
         """
         ahead = sum([each.size_bytes for each in self._batches.values() if each.holds_slot])
         if ahead + self._large_bytes < self._batch_bytes_max // 2:
@@ -205,21 +212,22 @@ class ProposalQueue:
 
     @property
     def is_backed_up(self) -> bool:
-        """Whether the queued large requests would fill a batch.
+        """Whether enough large requests are queued to fill a batch.
 
-        Small requests are not counted, because a steady stream of them could keep this true forever.
+        Small requests are not counted, because a steady stream of them could make the queue appear backed up
+        indefinitely.
         """
         return self._large_bytes >= self._batch_bytes_max
 
     def is_stalled(self, now: float) -> bool:
-        """Return whether writes wait, and no proposal has been answered for an election timeout."""
+        """Return whether writes are pending and no proposal has completed for a full election timeout."""
         return (
             bool(self._batches or self._waiting)
             and now - self._unanswered_since >= self._relay_seconds
         )
 
     def take(self, now: float) -> list[Propose]:
-        """Return the proposals that may be sent at ``now``, in monotonic seconds."""
+        """Return the proposals that are ready to send. ``now`` is the monotonic time in seconds."""
         proposals: list[Propose] = []
         if self._is_held(now):
             return proposals
@@ -231,11 +239,11 @@ class ProposalQueue:
         return proposals
 
     def _is_held(self, now: float) -> bool:
-        """Whether proposals are held back, because raft would refuse them."""
+        """Return whether proposals are being held back because the raft actor would reject them."""
         return self._awaits_leader and (not self._has_leader or now < self._again_at)
 
     def wake_at(self) -> float:
-        """Return when `take` is next due, or infinity if only new input can give it work."""
+        """Return the time at which `take` should next be called, or infinity if it must wait for new input."""
         if self._awaits_leader and not self._has_leader:
             return float("inf")
         if not self._waiting or self._slots_used >= self._batches_inflight_max:
@@ -243,11 +251,11 @@ class ProposalQueue:
         return self._again_at
 
     def _take_batch(self) -> tuple[list[Pending], bool]:
-        """Dequeue one batch of requests, skipping cancelled ones. A physical compaction gets its own batch.
+        """Dequeue a batch of requests, skipping canceled ones. A physical compaction gets its own batch.
 
         Returns:
-            The requests, and whether any of them has a known caller. A request has none if it arrived before
-            authentication was enabled, or while the store was not open.
+            The requests, and whether any of them has a known caller. A request has no caller if it arrived before
+            authentication was enabled or while the store was not open.
         """
         pendings: list[Pending] = []
         waiting, size_total = self._waiting, 0
@@ -275,9 +283,9 @@ class ProposalQueue:
     def _propose(self, pendings: list[Pending], now: float, *, has_callers: bool) -> Propose:
         self._last_batch_id += 1
         batch_id = self._last_batch_id
-        # The batch is encoded from the decoded requests rather than spliced from the clients' bytes. That costs the
-        # same (one encoder call), and makes the entry canonical: it has no unknown trailing fields, and no nesting
-        # that this member could decode but another could not.
+        # Re-encode the decoded requests instead of splicing together the bytes sent by clients. The cost is the same
+        # (one encoder call), and the resulting entry is canonical, with no unknown trailing fields and no nesting that
+        # this member can decode but another might not.
         writes, write_ids = pendings, b""
         fences: tuple[Fence, ...] = ()
         if self.is_fencing:
@@ -318,18 +326,18 @@ class ProposalQueue:
         return data if self._encryption_keys is None else self._encryption_keys.encrypt(data, LOG)
 
     def probe(self) -> Propose:
-        """Return an empty proposal that tests whether writes work.
+        """Return an empty proposal for testing whether the cluster can process writes.
 
-        It does not count towards the in-flight limit, and its result only increments `results_count`.
+        The probe does not count toward the in-flight limit, and its result only increments `results_count`.
         """
         self._last_batch_id += 1
         batch = ProposalBatch(self._origin, self._last_batch_id, ())
         return Propose(self._last_batch_id, self._entry_of(batch))
 
     def propose_alone(self, request: Proposal) -> Propose:
-        """Return a proposal for one of the gateway's own requests.
+        """Return a proposal for a request that originates in the gateway itself.
 
-        It does not count towards the in-flight limit, and nothing waits for its result.
+        The proposal does not count toward the in-flight limit, and nothing waits for its result.
         """
         self._last_batch_id += 1
         batch = ProposalBatch(self._origin, self._last_batch_id, (request,), is_internal=True)
@@ -345,7 +353,7 @@ class ProposalQueue:
         return batch.pendings
 
     def pendings_of(self, batch_id: int) -> list[Pending]:
-        """Return the requests of a batch, or none if the batch is unknown."""
+        """Return the requests in a batch, or an empty list if the batch is unknown."""
         batch = self._batches.get(batch_id)
         return [] if batch is None else batch.pendings
 
@@ -358,7 +366,9 @@ class ProposalQueue:
             return
         if pendings[-1].is_open and len(results.errors) < len(pendings):
             self.written_count += 1
-        assert len(pendings) == len(results.bodies), "a batch has one result for each request"
+        assert len(pendings) == len(results.bodies), (
+            "a batch must have exactly one result per request"
+        )
         if not results.errors:
             answer = self._replies.answer_encoded
             for pending, body in zip(pendings, results.bodies, strict=True):
@@ -374,7 +384,7 @@ class ProposalQueue:
                 self._replies.answer_encoded(pending, body)
 
     def refused(self, refusal: ProposeRefused, now: float) -> None:
-        """Fail every request of a refused batch, or requeue the requests to wait for a leader or for room."""
+        """Fail all requests in a rejected batch, or requeue them until a leader or more capacity is available."""
         if self._awaits_leader and refusal.error in _PASSING_REFUSALS:
             self._put_back(refusal.batch_id)
             self._again_at = now + AGAIN_SECONDS
@@ -386,7 +396,7 @@ class ProposalQueue:
             self._replies.fail(pending, error)
 
     def _put_back(self, batch_id: int) -> None:
-        """Requeue the requests of a batch that had no effect, in their original order."""
+        """Requeue the requests from a batch that had no effect, preserving their order."""
         for pending in reversed(self._remove(batch_id)):
             pending.is_proposed = False
             size = len(encode(pending.request)) + _REQUEST_OVERHEAD_BYTES
@@ -396,12 +406,12 @@ class ProposalQueue:
                 self._large_bytes += size
 
     def leader_known(self, *, is_known: bool) -> None:
-        """Note whether there is a leader."""
+        """Record whether a leader is currently known."""
         self._has_leader = is_known
         self._again_at = 0.0
 
     def drain(self) -> None:
-        """Stop waiting for a leader, and refuse the requests that were waiting for one."""
+        """Stop waiting for a leader to be elected, and reject any requests that were waiting for one."""
         is_stuck = self._awaits_leader and not self._has_leader
         self._awaits_leader = False
         if is_stuck:
@@ -413,9 +423,9 @@ class ProposalQueue:
             self._large_bytes = 0
 
     def leader_changed(self, term: Term) -> None:
-        """Note a new term. Earlier proposals may be lost, and must not block new ones.
+        """Record a new term and free all in-flight slots, so that lost proposals cannot block new ones.
 
-        The old batches keep waiting, because the new leader may have them in its log.
+        Batches from earlier terms remain pending, because the new leader may have them in its log.
         """
         self._term = term
         self._slots_used = 0
@@ -423,7 +433,7 @@ class ProposalQueue:
             batch.holds_slot = False
 
     def has_older_than(self, term: Term) -> bool:
-        """Whether something proposed before ``term`` has no answer yet."""
+        """Return whether any batch proposed before ``term`` is still waiting for its results."""
         return any(batch.term < term for batch in self._batches.values())
 
     def fail_older_than(
@@ -431,11 +441,12 @@ class ProposalQueue:
     ) -> float:
         """Fail the batches proposed before ``term`` with an unknown outcome, unless a result is still expected.
 
-        A leader that hands over forwards the proposals that it did not append, so every batch waits for at least
-        one election timeout.
+        During a leadership transfer, the old leader forwards any proposals that it has not appended. Each batch is
+        therefore given at least one election timeout before it fails.
 
         Returns:
-            The time at which the next batch's election timeout ends, or infinity if all have ended.
+            The earliest time at which a remaining batch will have waited a full election timeout, or infinity if there
+            is no such batch.
         """
         first = float("inf")
         for batch_id, batch in list(self._batches.items()):
@@ -452,7 +463,7 @@ class ProposalQueue:
         return first
 
     def fail_proposed(self, error: ZetcdError) -> None:
-        """Fail every proposed request with an unknown outcome. Queued requests are kept."""
+        """Fail all in-flight requests with an unknown outcome. Requests that are still queued are not affected."""
         for batch_id in list(self._batches):
             self._fail(batch_id, error)
 
@@ -462,13 +473,14 @@ class ProposalQueue:
             self._replies.fail(pending, error)
 
     def forget_expired(self, now: float) -> None:
-        """Forget batches whose requests have all timed out; a physical compaction is given more time."""
+        """Discard batches in which every request has timed out. Physical compactions are given more time."""
         for batch_id in [key for key, batch in self._batches.items() if batch.expires <= now]:
             if not any(each.is_open for each in self._batches[batch_id].pendings):
                 self.failed_count += 1
                 self._remove(batch_id)
         if self._is_held(now):
-            # While proposals are held back, only this code removes closed requests from the queue.
+            # While proposals are being held back, this is the only place where closed requests are removed from the
+            # queue.
             self._waiting = deque(each for each in self._waiting if each[0].is_open)
             self._waiting_bytes = sum(size for _, size in self._waiting)
             self._large_bytes = sum(size for _, size in self._waiting if size > _SMALL_BYTES)
@@ -480,12 +492,12 @@ class ProposalQueue:
 
     @property
     def proposed_count(self) -> int:
-        """The number of requests that have been proposed but not answered."""
+        """The number of requests that have been proposed and are waiting for a result."""
         return sum([len(batch.pendings) for batch in self._batches.values()])
 
     @property
     def inflight_count(self) -> int:
-        """The number of unanswered proposals."""
+        """The number of proposals that are waiting for results."""
         return len(self._batches)
 
     def check(self) -> None:

@@ -1,7 +1,7 @@
-"""Refuses, early and cheaply, the requests that would be invalid in any state of the store.
+"""Cheap up-front checks that reject requests that are invalid regardless of the store's contents.
 
-The rules are in `zetcd.core.mvcc.validation`. This module applies them to whole requests, together with the limits
-from the member's configuration.
+The validation rules are defined in `zetcd.core.mvcc.validation`. This module applies them to complete requests and also
+enforces the member's configured limits.
 """
 
 from __future__ import annotations
@@ -45,12 +45,12 @@ from zetcd.messages.limits import BudgetLimitSetRequest, ExtendedLimitSetRequest
 from zetcd.messages.node import MemberTable
 from zetcd.messages.watch import WatchCancelRequest, WatchCreateRequest, WatchCredit
 
-#: Bytes that a put is charged against the quota in addition to its key and value, as in etcd.
+#: Per-put overhead that counts against the quota in addition to the key and value. Same as in etcd.
 PUT_COST_BYTES: Final = 256
-#: Bytes that a lease is charged against the quota, as in etcd.
+#: Number of bytes that each lease counts against the quota. Same as in etcd.
 LEASE_COST_BYTES: Final = 64
 _AUTH_CHANGES: Final = frozenset(get_args(AuthChange))
-#: Longest TTL in seconds, as in etcd.
+#: Maximum lease TTL in seconds. Same as in etcd.
 LEASE_TTL_MAX: Final = 9_000_000_000
 
 
@@ -58,31 +58,31 @@ def check_size(body_bytes: int, bytes_max: int) -> None:
     """Check the size of a request.
 
     Raises:
-        RequestTooLarge: as in etcd.
+        RequestTooLarge: the request exceeds ``bytes_max``. etcd returns the same error.
     """
     if body_bytes > bytes_max:
-        raise RequestTooLarge(f"{body_bytes} bytes, at most {bytes_max} are allowed")
+        raise RequestTooLarge(f"the request is {body_bytes} bytes, but the limit is {bytes_max}")
 
 
 def _check_revision(field: str, revision: int) -> None:
     if revision > INT64_MAX:
-        raise InvalidArgument(field=field, value=revision, limit="a signed 64-bit number")
+        raise InvalidArgument(field=field, value=revision, limit="a signed 64-bit integer")
 
 
 def check_lease_grant(request: LeaseGrantRequest) -> None:
-    """Check a lease grant. A TTL below the minimum is accepted, because it is increased later.
+    """Validate a lease grant. A TTL below the minimum is accepted here and raised to the minimum later.
 
     Raises:
-        LeaseTTLTooLarge: as in etcd.
+        LeaseTTLTooLarge: the TTL exceeds the maximum. etcd returns the same error.
         InvalidArgument: the id does not fit in an int64.
     """
     if request.ttl > LEASE_TTL_MAX:
-        raise LeaseTTLTooLarge(f"{request.ttl} s, at most {LEASE_TTL_MAX} s are allowed")
+        raise LeaseTTLTooLarge(f"the TTL is {request.ttl} s, but the maximum is {LEASE_TTL_MAX} s")
     check_lease_id(request.id)
 
 
 def check_put_ttl(request: PutTTLRequest) -> int:
-    """Check a put with a time to live, and return its cost against the quota.
+    """Validate a put with a TTL, and return the number of bytes it counts against the quota.
 
     Raises:
         ZetcdError: the put or its lease is invalid; see `check_lease_grant`.
@@ -125,7 +125,7 @@ def _check_credit(request: Message) -> None:
     request = cast(WatchCredit, request)
     for field, value in (("messages", request.messages), ("bytes", request.bytes)):
         if not 0 <= value <= INT64_MAX:
-            raise InvalidArgument(field=field, value=value, limit="not negative")
+            raise InvalidArgument(field=field, value=value, limit="zero or greater")
 
 
 _CHECKS: Final[dict[type[Message], Callable[[Message], None]]] = {
@@ -142,7 +142,7 @@ _CHECKS: Final[dict[type[Message], Callable[[Message], None]]] = {
 
 
 def check_request(request: Message) -> None:
-    """Check any request that has no dedicated check function. Most need no check.
+    """Validate a request that has no dedicated check function. Most such requests need no validation.
 
     Raises:
         ZetcdError: the request is invalid.
@@ -153,10 +153,12 @@ def check_request(request: Message) -> None:
 
 
 def check_versions(request: Message, table: MemberTable) -> None:
-    """Check that every member's version supports a request. An older member would halt at its log entry.
+    """Check that all members are new enough to support a request.
+
+    An older member would halt when it reached the request's log entry.
 
     Raises:
-        NotCapable: some members do not support the request; the error names them.
+        NotCapable: some members do not support the request. The error lists those members.
     """
     earlier = table.without_users
     if type(request) is PutTTLRequest:
@@ -167,10 +169,10 @@ def check_versions(request: Message, table: MemberTable) -> None:
         lacking = "limits"
     elif type(request) is ExtendedLimitSetRequest:
         earlier = table.outdated
-        lacking = "write rate, and no limit on the keys or bytes of a user"
+        lacking = "write rate limits or per-user key and byte limits"
     elif type(request) is BudgetLimitSetRequest:
         earlier = older_than(LOG_VERSION_BUDGETS, table.versions)
-        lacking = "limit on the connections of a user, or on the cost of one request"
+        lacking = "per-user connection limits or per-request cost limits"
     elif type(request) is FenceRequest:
         earlier = older_than(LOG_VERSION_FENCES, table.versions)
         lacking = "fences"
@@ -182,7 +184,7 @@ def check_versions(request: Message, table: MemberTable) -> None:
 
 
 def txn_cost_bytes(request: TxnRequest) -> int:
-    """Return a transaction's maximum cost against the quota. As in etcd, that is its more expensive branch."""
+    """Return a transaction's quota cost. As in etcd, this is the cost of its more expensive branch."""
     return max(_branch_cost_bytes(request.success), _branch_cost_bytes(request.failure))
 
 

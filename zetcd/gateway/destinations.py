@@ -1,4 +1,4 @@
-"""The gateway components that requests are routed to, and their shared view of the member."""
+"""The gateway components that requests are routed to, and the member state that they share."""
 
 from __future__ import annotations
 
@@ -50,7 +50,7 @@ ToApply = (
 
 
 class Overviews:
-    """Requests overviews from the supervisor, which answers from memory and so needs no quorum."""
+    """Fetches overviews from the supervisor. They are served from memory, so no quorum is required."""
 
     def __init__(
         self,
@@ -67,9 +67,9 @@ class Overviews:
         self._last_id = 0
 
     def ask(self, pending: Pending) -> OverviewQuery:
-        """Return the overview query for the supervisor.
+        """Build the overview query to send to the supervisor.
 
-        A caller who may not read the status gets only the public health verdict.
+        Callers without permission to read the status receive only the public health verdict.
         """
         caller = pending.caller
         needs_user = caller is not None and not self._guard.seems_allowed(caller, StatusRequest())
@@ -132,7 +132,7 @@ class Destinations:
         return ResponseHeader(self.reads.current_revision(), self.info.term)
 
     def advance(self, now: float) -> None:
-        """Serve a bounded amount of reads, and collect the outgoing messages."""
+        """Serve a bounded batch of reads and collect the outgoing messages."""
         if now >= self.quota.measure_at:
             self.quota.measure(now)
         if now >= self.quota.alarm_at:

@@ -1,6 +1,6 @@
 """Creates the session secrets that authorize fencing, and the ids derived from them (`zetcd.core.apply.fences`).
 
-The log names a session by the hash of its secret, so a reader of a log or a backup cannot fence anybody.
+The log identifies a session by the hash of its secret, so access to a log or backup is not enough to fence a client.
 """
 
 from __future__ import annotations
@@ -17,16 +17,16 @@ from zetcd.messages.fence import WRITE_ID_BYTES, Fence, FenceRequest
 
 #: The layout of a secret: 16 unguessable bytes, then the revision at which the session opened.
 _SECRET: Final = struct.Struct(">16sQ")
-#: The layout of a write id's prefix: the session's hash and a log index. The request id follows it.
+#: Layout of the write id prefix: the session hash and a log index. The request id comes after the prefix.
 _WRITE_ID_START: Final = struct.Struct(">QQ")
 _NO_WRITE_ID: Final = bytes(WRITE_ID_BYTES)
-#: This bit marks a PING id whose other bits hold a log index. Ids stay below 2**53, so that clients in any language
-#: can represent them exactly.
+#: A flag bit indicating that the rest of a PING id is a log index. The ids remain below 2**53, so that clients in any
+#: language can represent them exactly.
 INDEX_PING: Final = 1 << 52
 
 
 def new_secret(key: bytes, session_id: int, revision: Revision) -> bytes:
-    """Derive the secret of a session that opens at ``revision`` from the gateway's private ``key``."""
+    """Derive a session secret from the gateway's private ``key`` and the ``revision`` at which the session opens."""
     unguessable = hashlib.blake2b(b"%d" % session_id, key=key, digest_size=16).digest()
     return _SECRET.pack(unguessable, revision)
 
@@ -37,12 +37,12 @@ def _session_of(secret: bytes) -> int:
 
 
 def write_id_start(secret: bytes, index: Index) -> bytes:
-    """Return the prefix of the write ids for writes that were sent after ``index`` was committed."""
+    """Return the write id prefix for writes sent after ``index`` was committed."""
     return _WRITE_ID_START.pack(_session_of(secret), index)
 
 
 def write_ids_of(pendings: Sequence[Pending]) -> bytes:
-    """Return a write id for each write."""
+    """Return the concatenated write ids of the given writes."""
     return b"".join(
         [
             each.write_id_start + each.request_id.to_bytes(8, "big")
@@ -61,11 +61,13 @@ def fence_of(request: FenceRequest) -> Fence:
     """
     secret = request.fence_secret
     if len(secret) != _SECRET.size:
-        limit = f"the {_SECRET.size} bytes of WELCOME"
+        limit = f"the {_SECRET.size}-byte secret from WELCOME"
         raise InvalidArgument(field="fence_secret", value=f"{len(secret)} bytes", limit=limit)
     if request.last_id < 1:
         raise InvalidArgument(field="last_id", value=request.last_id, limit="at least 1")
     if not 0 <= request.first_id <= request.last_id:
-        raise InvalidArgument(field="first_id", value=request.first_id, limit="0 to last_id")
+        raise InvalidArgument(
+            field="first_id", value=request.first_id, limit="between 0 and last_id"
+        )
     revision = max(request.revision, _SECRET.unpack(secret)[1])
     return Fence(_session_of(secret), request.last_id, request.first_id, revision)

@@ -1,11 +1,11 @@
-"""Admits, delays or refuses each request, according to the serving rules in `zetcd.health.serving`.
+"""Admits, delays or rejects each request according to the rules in `zetcd.health.serving`.
 
-The gate also confirms refusals. This member's store may be stale, so a refusal based on it is checked again:
+Because this member's store may be stale, the gate also rechecks any rejection that is based on it:
 
-    refused ──► read round ──► apply reaches its index ──► the same step again, whose result is final
-                    └─► no leader, or no time left ──► `Unhealthy`: the client asks again, perhaps elsewhere
+    refused ──► read round ──► the read index is applied ──► the step is retried; this result is final
+                    └─► no leader, or timed out ──► `Unhealthy`: the client retries, possibly elsewhere
 
-Invariant: every waiter is called back exactly once, no later than its deadline.
+Invariant: each waiter's callback is invoked exactly once, no later than its deadline.
 """
 
 from __future__ import annotations
@@ -39,8 +39,8 @@ from zetcd.messages.cluster import AlarmAction, AlarmRequest, HashKVRequest
 from zetcd.messages.kv import TxnRequest
 from zetcd.messages.lease import LeaseLeasesRequest
 
-#: Refusals that depend on the local store or member table, and that a client may treat as final. `Compacted` is
-#: excluded, because no later entry can restore a revision.
+#: Errors that depend on the local store or member table and that clients may treat as final. `Compacted` is excluded,
+#: because no later entry can bring back a compacted revision.
 RESTS_ON_STATE: Final[frozenset[type[ZetcdError]]] = frozenset(
     {
         AuthOldRevision,
@@ -55,16 +55,17 @@ RESTS_ON_STATE: Final[frozenset[type[ZetcdError]]] = frozenset(
         UserNotFound,
     }
 )
-#: The gate holds a request this much longer than its deadline, so that `Timeouts` ends it first, with etcd's error.
+#: The gate holds a request for this long past its deadline, so that `Timeouts` fails it first with etcd's timeout
+#: error.
 _AFTER_DEADLINE_SECONDS: Final = 1.0
-#: Deadlines are checked at most this often, because each check visits every waiter.
+#: Minimum interval between deadline checks, since each check scans all waiters.
 _GRAIN_SECONDS: Final = 0.02
 
-#: Continues a request, or raises the reason for its refusal.
+#: A function that continues processing a request, or raises an error to reject it.
 Step = Callable[[Pending], None]
-#: A callback that receives None if the member may answer, or else the refusal.
+#: A callback that receives None if the request is admitted, or the error if it is rejected.
 Admitted = Callable[[ZetcdError | None], None]
-#: A callback that is told whether everything committed before the wait began has been applied here.
+#: A callback whose argument indicates whether this member has applied all entries committed before the wait began.
 Confirmed = Callable[[bool], None]
 
 _FORWARDED: Final = kinds_with(Authorized.LATER)
@@ -75,7 +76,7 @@ _READS: Final = kinds_with(Route.STORE, Route.LESSOR, Route.LOGIN)
 
 
 def need_of(request: Message) -> Need:
-    """Return the `Need` that this member must meet to answer a request."""
+    """Return the requirement (`Need`) that this member must meet to serve a request."""
     if is_status(request):
         return Need.STATUS
     if isinstance(request, TxnRequest) and is_read_only(request):
@@ -83,7 +84,7 @@ def need_of(request: Message) -> Need:
     if type(request) in _FORWARDED:
         return Need.FORWARDING
     if isinstance(request, AlarmRequest) and request.action is AlarmAction.GET:
-        # `endpoint health` lists the alarms, and that command must fail at a non-voting member.
+        # `endpoint health` lists alarms, and it must fail on a non-voting member.
         return Need.CURRENT_AT_VOTER
     is_local = type(request) in _LOCAL and getattr(request, "serializable", True)
     return Need.LOCAL if is_local else Need.CURRENT
@@ -100,25 +101,25 @@ def is_for_any_member(request: Message) -> bool:
 
 
 def can_move(pending: Pending) -> bool:
-    """Return whether a client's open request has had no effect, so that another member can serve it."""
+    """Return whether an open client request has had no effect yet and can be retried on another member."""
     if pending.is_proposed or pending.parts_bytes or pending.credentials is INSIDE:
         return False
     return is_for_any_member(pending.request)
 
 
 def passes_writes(request: Message) -> bool:
-    """Return whether a request can be answered while writes are stalled."""
+    """Return whether a request can be served while writes are stalled."""
     if isinstance(request, TxnRequest):
         return is_read_only(request)
     return type(request) in _READS or is_status(request)
 
 
 class Confirmation(Message, frozen=True):
-    """The placeholder request with which `Gate.confirm` waits for a read index."""
+    """A placeholder request that `Gate.confirm` uses to wait for a read index."""
 
 
 class _Held:
-    """A callback that is waiting until the member can serve its request."""
+    """A callback that is deferred until the member can serve the request."""
 
     def __init__(self, need: Need, started: float, deadline: float, then: Admitted) -> None:
         self.need = need
@@ -128,12 +129,14 @@ class _Held:
 
 
 def unconfirmed(refusal: ZetcdError) -> ZetcdError:
-    """Return the error to send instead of a refusal that could not be confirmed by a quorum."""
-    return Unhealthy(f"no quorum confirms this member's refusal: {refusal}")
+    """Return the error to send when a rejection could not be confirmed by a quorum."""
+    return Unhealthy(
+        f"this member rejected the request but could not confirm the result with a quorum: {refusal}"
+    )
 
 
 class Gate:
-    """Holds a gateway's requests until the member may answer, or until a refusal is confirmed."""
+    """Holds requests until the member can serve them or their rejection has been confirmed."""
 
     def __init__(
         self,
@@ -144,7 +147,7 @@ class Gate:
         timeout_seconds: float,
         awaits_leader: bool,
     ) -> None:
-        """Start with the gate closed. With ``awaits_leader``, requests wait for an election instead of failing."""
+        """Create a closed gate. If ``awaits_leader`` is set, requests wait for an election instead of failing."""
         self._replies = replies
         self._rounds = rounds
         self._defects = defects
@@ -155,12 +158,12 @@ class Gate:
         self.is_clear = False
         #: Whether the cluster is a primary and is not paused for a cutover.
         self.is_primary = True
-        #: Refuses a request at a standby. Each gateway replaces this, to make the client reconnect as well.
+        #: Rejects a request on a standby. Each gateway overrides this to also make the client reconnect.
         self.send_to_primary: Callable[[Pending, ZetcdError], None] = replies.fail
         #: When `advance` must next be called.
         self.due_at = float("inf")
         self._held: list[_Held] = []
-        #: Confirmations that are under way, and whether each waits for an election.
+        #: Maps each confirmation in progress to whether it should wait for an election.
         self._tickets: dict[Pending, bool] = {}
 
     def changed(self) -> None:
@@ -170,17 +173,17 @@ class Gate:
         if self._held or self._tickets:
             self.due_at = 0.0
 
-    # --- the rule ---------------------------------------------------------------------------------
+    # --- admission --------------------------------------------------------------------------------
 
     def admit(self, need: Need, now: float, then: Admitted) -> None:
-        """Call ``then`` with None if the member may answer, or with the refusal.
+        """Call ``then`` with None if the member can serve the request, or with an error if it cannot.
 
-        The callback is delayed if the member may become able to answer soon.
+        The callback is deferred if the member might be able to serve the request soon.
         """
         self._decide(_Held(need, now, now + self._patience_seconds, then), now)
 
     def admit_request(self, need: Need, pending: Pending, step: Step) -> None:
-        """Continue a request with ``step`` once the member may answer it, or refuse it."""
+        """Run ``step`` on a request once the member can serve it, or reject the request."""
         self.admit(need, pending.started, partial(self._passed, pending, step))
 
     def _passed(self, pending: Pending, step: Step, refusal: ZetcdError | None) -> None:
@@ -190,7 +193,7 @@ class Gate:
     def diverts(self, pending: Pending, step: Step) -> bool:
         """Intercept a request that only a primary may serve, and return whether it was intercepted.
 
-        The request continues with ``step`` if this cluster becomes the primary.
+        If this cluster becomes the primary, an intercepted request is resumed by calling ``step``.
         """
         if pending.credentials is INSIDE or not needs_primary(pending.request):
             return False
@@ -208,7 +211,7 @@ class Gate:
         if obstacle is None:
             held.then(None)
         elif obstacle in (Obstacle.LEARNER, Obstacle.STANDBY):
-            # Catch up before refusing, because this learner or standby may already have been promoted.
+            # Catch up before rejecting the request, because this learner or standby may already have been promoted.
             then = partial(self._decide_unless_promoted, held, obstacle)
             self.confirm(held.started, held.deadline, then, awaits_leader=self.awaits_leader)
         elif now < held.deadline and self._is_worth_waiting(obstacle):
@@ -227,7 +230,7 @@ class Gate:
     def _is_worth_waiting(self, obstacle: Obstacle) -> bool:
         info = self.standing.info
         if obstacle is Obstacle.NOT_CAUGHT_UP:
-            # A member that is not recovering only has to wait for its raft actor to start.
+            # Unless the member is recovering, it is only waiting for its raft actor to start.
             return bool(info.leader) or self.awaits_leader or not info.is_recovering
         if obstacle is Obstacle.NO_VOTE:
             return self.awaits_leader and not info.leader
@@ -236,9 +239,10 @@ class Gate:
     # --- confirmation -----------------------------------------------------------------------------
 
     def confirm(self, now: float, deadline: float, then: Confirmed, *, awaits_leader: bool) -> None:
-        """Call ``then`` once everything committed so far has been applied here, or when the wait is abandoned.
+        """Call ``then`` once this member has applied all entries committed so far, or when the wait is abandoned.
 
-        The wait is abandoned at ``deadline``. Without ``awaits_leader``, it also ends as soon as no leader is known.
+        The wait is abandoned at ``deadline``. Unless ``awaits_leader`` is set, it is also abandoned as soon as the
+        member has no leader.
         """
         if not self._can_confirm(awaits_leader):
             then(False)
@@ -249,7 +253,7 @@ class Gate:
         self.due_at = min(self.due_at, deadline)
 
     def confirm_refusal(self, now: float, then: Confirmed, *, may_wait: bool = True) -> None:
-        """Call `confirm` with the request timeout. It waits for an election only if ``may_wait`` is set."""
+        """Call `confirm` using the request timeout. Wait for an election only if ``may_wait`` is set."""
         awaits_leader = self.awaits_leader and may_wait
         self.confirm(now, now + self._patience_seconds, then, awaits_leader=awaits_leader)
 
@@ -258,16 +262,16 @@ class Gate:
         return not info.contradiction and (awaits_leader or bool(info.leader))
 
     def end(self, ticket: Pending, *, is_confirmed: bool) -> None:
-        """End a confirmation if it is still open."""
+        """Complete a confirmation if it is still pending."""
         if ticket.is_open:
             ticket.is_open = False
             del self._tickets[ticket]
             cast(Confirmed, ticket.owner)(is_confirmed)
 
     def defers(self, pending: Pending, refusal: ZetcdError, step: Step) -> bool:
-        """Defer a refusal that may be based on stale state, and retry ``step`` after catching up.
+        """Defer a rejection that may be based on stale state, and retry ``step`` after catching up.
 
-        Return False if the refusal is already final.
+        Return False if the rejection is already final.
         """
         if pending.is_confirmed or type(refusal) not in RESTS_ON_STATE:
             return False
@@ -275,7 +279,7 @@ class Gate:
         return True
 
     def repeat_confirmed(self, pending: Pending, refusal: ZetcdError, step: Step) -> None:
-        """Retry the step that refused a request, once this member has caught up with the leader."""
+        """Retry the step that rejected a request once this member has caught up with the leader."""
         self.confirm_refusal(pending.started, partial(self._repeat, pending, refusal, step))
 
     def _repeat(
@@ -291,7 +295,7 @@ class Gate:
             self._replies.fail(pending, refusal)
 
     def run(self, step: Step, pending: Pending) -> None:
-        """Resume a request with ``step``. If the step raises an error, confirm it and send it to the client."""
+        """Resume a request by running ``step``. Any error is checked for staleness before it is sent to the client."""
         if not pending.is_open:
             return
         try:
@@ -302,10 +306,10 @@ class Gate:
         except Exception as error:
             self._replies.fail(pending, self._defects.contain("a request", error))
 
-    # --- once per turn ----------------------------------------------------------------------------
+    # --- once per event loop iteration ------------------------------------------------------------
 
     def advance(self, now: float) -> None:
-        """Call back the waiters that can now be served or have timed out."""
+        """Invoke the callbacks of waiters that can now be served or have timed out."""
         self.due_at = float("inf")
         waiting, self._held = self._held, []
         for held in waiting:

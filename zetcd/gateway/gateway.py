@@ -16,10 +16,10 @@ from zetcd.messages.node import ActorRole, Figure
 
 
 class Gateway:
-    """The core of a gateway. A subclass handles one protocol and its clients, and `service` handles their requests.
+    """Base class for gateway cores. Each subclass implements one client protocol, and `service` processes the requests.
 
-    In each turn, the actor calls `step_node` for each message from the node, passes in the clients' input, and then
-    calls the subclass's ``ready``, which returns everything to send.
+    In each event loop iteration, the actor calls `step_node` for every message from the node, passes in the client
+    input, and then calls the subclass's ``ready`` to collect the output.
     """
 
     def __init__(
@@ -42,7 +42,7 @@ class Gateway:
         )
         self.watches: Watches = Watches(self.service, options)
         self.slow_requests = slow_requests
-        #: Whether the member is sending its clients to other members.
+        #: Whether this member is redirecting clients to other members.
         self.is_aside = False
         self._reserve_count = options.limits.pending_requests_max // 4
 
@@ -54,7 +54,10 @@ class Gateway:
         raise NotImplementedError
 
     def _has_reserve(self, pending_count: int) -> bool:
-        """Return whether reserve capacity is left for a read. The reserve keeps writes from starving reads."""
+        """Return whether any of the capacity reserved for reads is left.
+
+        The reserve stops writes from starving reads.
+        """
         reserve = self._reserve_count
         return pending_count < min(self.service.writes_count(), 4 * reserve) + reserve
 
@@ -63,7 +66,7 @@ class Gateway:
         self.service.step(message, now)
 
     def neighbour_started(self, neighbour: ActorRole, now: float) -> None:
-        """Handle the restart of another actor, which has lost its state and its unsent messages."""
+        """Handle the restart of another actor. The restarted actor has lost its state and any unsent messages."""
         self.service.node.neighbour_started(neighbour, now)
         if neighbour is ActorRole.WATCH:
             self.watches.watch_restarted()
@@ -74,16 +77,16 @@ class Gateway:
         raise NotImplementedError
 
     def drain(self, now: float, seconds: float) -> None:
-        """Send clients to other members, because this one stops within ``seconds``."""
+        """Redirect clients to other members, because this member will stop within ``seconds``."""
         self.service.drain()
 
     @property
     def is_idle(self) -> bool:
-        """Whether every request has its answer."""
+        """Whether all requests have completed."""
         raise NotImplementedError
 
     def say_goodbye(self) -> None:
-        """End all open calls and sessions, because the member is stopping or no longer serves data."""
+        """Close all open calls and sessions, because the member is stopping or is no longer serving data."""
         raise NotImplementedError
 
     def follow_standing(self, now: float) -> None:
@@ -93,7 +96,10 @@ class Gateway:
             self._step_aside(now)
 
     def _step_aside(self, now: float) -> None:
-        """Send streams and unstarted requests to other members. Proposed writes keep waiting."""
+        """Redirect streams and unstarted requests to other members.
+
+        Writes that were already proposed remain pending.
+        """
         raise NotImplementedError
 
     def wake_at(self) -> float:
@@ -103,11 +109,11 @@ class Gateway:
         raise NotImplementedError
 
     def refusals(self) -> Counter[str]:
-        """Return how often each limit has ended a call or a connection."""
+        """Return the number of calls and connections terminated by each limit."""
         return Counter(requests=self.service.failures.overload_count) + self.watches.refusals
 
     def limit_reached(self) -> str:
-        """Return the limit that currently refuses all new clients, or "" if there is none."""
+        """Describe the limit that is causing all new clients to be rejected, or return "" if there is none."""
         raise NotImplementedError
 
     def facts(self) -> dict[str, int]:

@@ -1,4 +1,4 @@
-"""Decides when a member has been without a leader for long enough to close the streams that require one, as in etcd."""
+"""Decides when a member has been leaderless long enough to close the streams that require a leader, as in etcd."""
 
 from __future__ import annotations
 
@@ -22,31 +22,31 @@ class LeaderAbsence:
 
     @property
     def has_begun(self) -> bool:
-        """Whether this member currently knows no leader."""
+        """Whether this member currently has no leader."""
         return not self._has_leader
 
     @property
     def has_lasted(self) -> bool:
-        """Whether `is_due` has already fired in this period without a leader."""
+        """Whether `is_due` has already fired since the leader was lost."""
         return not self._has_leader and self.due_at == float("inf")
 
     def note(self, now: float, *, has_leader: bool) -> None:
-        """Note whether this member knows a leader."""
+        """Record whether this member currently has a leader."""
         if has_leader != self._has_leader:
             self._has_leader = has_leader
             self._successor_until = 0.0
             self.due_at = float("inf") if has_leader else now + self._patience_seconds
 
     def expect_successor(self, now: float) -> None:
-        """Expect a new leader shortly, because an election has started, for example during a leadership transfer."""
+        """Record that an election has started (as in a leadership transfer), so a new leader is expected shortly."""
         self._successor_until = now + self._patience_seconds / _ELECTION_TIMEOUTS
 
     def is_handover(self, now: float) -> bool:
-        """Whether a new leader is expected soon enough that calls which require one should wait."""
+        """Whether a new leader is expected shortly, in which case calls that require a leader should wait."""
         return now < self._successor_until
 
     def is_due(self, now: float) -> bool:
-        """Return whether streams that require a leader must end now."""
+        """Return whether it is time to close the streams that require a leader."""
         if now < self.due_at:
             return False
         self.due_at = float("inf")

@@ -1,9 +1,10 @@
 """Forwards lease keep-alive and time-to-live requests ("questions") to the leader's lessor.
 
-The questions of one turn are sent together. They are safe to repeat, so they are retried until they are answered or
-time out. This covers a missing leader, a lost message and a restarted actor alike.
+Requests from the same event loop iteration are sent as a batch. They are safe to repeat, so they are retried until they
+complete or time out. This one mechanism handles leader loss, dropped messages and actor restarts.
 
-The leader is never asked for the keys of a lease, which may be millions: this gateway reads them from its own store.
+A lease can have millions of keys, so the gateway reads them from the local store instead of fetching them from the
+leader.
 """
 
 from __future__ import annotations
@@ -23,13 +24,13 @@ from zetcd.messages.codec import decoder_of, encode
 from zetcd.messages.lease import LeaseTimeToLiveRequest, LeaseTimeToLiveResponse
 from zetcd.messages.node import LeaderAnswer, LeaderRequest
 
-#: Delay before an unanswered question is sent again.
+#: Delay before resending a request that received no response.
 RESEND_SECONDS: Final = 0.5
-#: Delay before a question that was refused for lack of a leader is sent again.
+#: Delay before resending a request that was rejected because there was no leader.
 RETRY_SECONDS: Final = 0.05
-#: Delay before resending a question that the leader skipped because it was applying a slow log entry.
+#: Delay before resending a request that the leader skipped because it was applying a slow log entry.
 OPEN_SECONDS: Final = 0.25
-#: The maximum number of questions per message. The leader's lessor answers a whole message in one turn.
+#: Maximum number of requests per message. The leader's lessor processes each message in a single event loop iteration.
 QUESTIONS_PER_MESSAGE_MAX: Final = 1_000
 
 _BODIES: Final = msgspec.msgpack.Decoder(tuple[msgspec.Raw, ...])
@@ -45,17 +46,20 @@ class _Asked:
 
     pendings: list[Pending]
     ask_at: float
-    #: The message that was sent, or None if no answer to it is expected any more.
+    #: The message that was sent, or None if a response is no longer expected.
     sent: LeaderRequest | None = None
 
 
 class LeaderQuestions:
-    """Batches, sends and retries one gateway's lease requests to the leader."""
+    """Batches a gateway's lease requests, sends them to the leader and retries them as needed."""
 
     def __init__(
         self, replies: Replies, ask_again: AskAgain, read_keys: Callable[[Pending], None]
     ) -> None:
-        """Start empty. ``read_keys`` adds a lease's keys to an answer. For ``ask_again``, see `ProposalQueue`."""
+        """Create an empty queue.
+
+        ``read_keys`` adds a lease's keys to a response. See `ProposalQueue` for ``ask_again``.
+        """
         self._read_keys = read_keys
         self._replies = replies
         self._ask_again = ask_again
@@ -64,13 +68,13 @@ class LeaderQuestions:
         self._last_request_id = 0
 
     def add(self, pending: Pending) -> None:
-        """Queue a question, to be sent in this turn."""
+        """Queue a lease request to be sent in the current event loop iteration."""
         self._collecting.append(pending)
 
     def take(self, now: float) -> list[LeaderRequest]:
-        """Return the questions that are due now.
+        """Return the requests that are due to be sent.
 
-        A message that timed out is resent with the same id, so that a late answer from a distant leader is still
+        A message that times out is resent with the same id, so that a late response from a distant leader is still
         accepted.
         """
         due = self._collecting
@@ -98,7 +102,7 @@ class LeaderQuestions:
         return requests
 
     def answer(self, answer: LeaderAnswer, now: float) -> None:
-        """Handle the leader's answer. It is ignored if the questions have since been resent with a new id."""
+        """Handle the leader's response. It is ignored if the requests have since been resent with a new id."""
         asked = self._asked.get(answer.request_id)
         if asked is None:
             return
@@ -108,9 +112,9 @@ class LeaderQuestions:
         del self._asked[answer.request_id]
         bodies = _BODIES.decode(answer.body)
         if len(bodies) != len(asked.pendings):
-            # Only a leader of another version could cause this mismatch. Fail all requests, so that no client gets
-            # the wrong answer.
-            error = UnknownError("the leader's answer does not fit the question")
+            # This mismatch can only happen if the leader runs a different version. Fail all the requests so that no
+            # client gets the wrong response.
+            error = UnknownError("the leader's response does not match the request")
             for pending in asked.pendings:
                 self._replies.fail(pending, error)
             return
@@ -125,7 +129,7 @@ class LeaderQuestions:
             else:
                 self._replies.fail_encoded(pending, body)
         if left_open:
-            # Retry under a new id, because a duplicate of this answer would not match the remaining questions.
+            # Retry with a new id, because a duplicate of this response would not match the remaining requests.
             self._last_request_id += 1
             self._asked[self._last_request_id] = _Asked(left_open, now + OPEN_SECONDS)
 
@@ -140,12 +144,12 @@ class LeaderQuestions:
         self._replies.answer_encoded(pending, body)
 
     def ask_again(self, now: float) -> None:
-        """Repeat every question now, because the raft actor has restarted or the leader has changed."""
+        """Resend all requests immediately, because the raft actor has restarted or the leader has changed."""
         for asked in self._asked.values():
             asked.ask_at, asked.sent = now, None
 
     def wake_at(self) -> float:
-        """Return when `take` is next due, or infinity if only new input can give it work."""
+        """Return when `take` should next be called, or infinity if there is nothing to do until new input arrives."""
         if self._collecting:
             return 0.0
         if not self._asked:

@@ -1,7 +1,7 @@
-"""Handles maintenance requests to one member: status, leadership transfer, defragmentation and snapshots.
+"""Handles per-member maintenance requests: status, leadership transfer, defragmentation and snapshots.
 
-Each request is forwarded to another actor of the node. `Service` sends the messages that this module returns, and
-passes the replies back to it.
+Each request is forwarded to another actor on the node. `Service` sends the messages returned by this module and passes
+the replies back.
 """
 
 from __future__ import annotations
@@ -50,33 +50,33 @@ from zetcd.messages.node import (
     TransferLeader,
 )
 
-#: Delay before an unanswered status request to raft is sent again.
+#: Delay before resending a status request if the raft actor has not responded.
 STATUS_RESEND_SECONDS: Final = 0.5
-#: Background work may be throttled for this fraction of its client's timeout.
+#: Background work may be throttled for up to this fraction of the client's timeout.
 _REST_SHARE: Final = 0.1
-#: The longest time for which background work is throttled.
+#: Maximum time that background work may be throttled.
 _REST_SECONDS_MAX: Final = 60.0
-#: The timeout assumed for a client that sends no deadline, since it may still have one.
+#: The timeout to assume when a client does not send a deadline, since it may still enforce one locally.
 _USUAL_TIMEOUT_SECONDS: Final = 5.0
 
 
 def _rest_seconds(pending: Pending) -> float:
-    """Return how long the work may be throttled. It then runs at full speed, so that its client does not time out."""
+    """Return how long the work may be throttled before it must run at full speed to avoid a client timeout."""
     deadline = pending.client_deadline or pending.started + _USUAL_TIMEOUT_SECONDS
     return min(_REST_SECONDS_MAX, _REST_SHARE * (deadline - pending.started))
 
 
 class Maintenance:
-    """The maintenance requests of one gateway that wait for another actor."""
+    """Tracks a gateway's maintenance requests while they are being handled by other actors."""
 
     def __init__(self, options: GatewayOptions, replies: Replies, reads: ReadServer) -> None:
-        """Start empty; ``reads`` provides access to the store."""
+        """Initialize with no pending requests. ``reads`` provides access to the store."""
         self._options = options
         self._replies = replies
         self._reads = reads
         self._statuses: list[Pending] = []
         self._last_status_id = 0
-        #: When `ask_status` is due, or infinity if no request is waiting.
+        #: When `ask_status` should next be called, or infinity if no requests are waiting.
         self.ask_status_at = float("inf")
         self._moves: list[Pending] = []
         self._defragments: dict[int, Pending] = {}
@@ -87,12 +87,12 @@ class Maintenance:
     # --- status -----------------------------------------------------------------------------------
 
     def status(self, pending: Pending) -> None:
-        """Schedule a status query to the raft actor for this turn. One query serves all waiting requests."""
+        """Schedule an immediate status query to the raft actor. All waiting requests share a single query."""
         self._statuses.append(pending)
         self.ask_status_at = 0.0
 
     def ask_status(self, now: float) -> RaftStatusRequest | None:
-        """Return the status query that is due, or None if no request is waiting any more."""
+        """Return the next status query to send, or None if no requests are still waiting."""
         self._statuses = [pending for pending in self._statuses if pending.is_open]
         if not self._statuses:
             self.ask_status_at = float("inf")
@@ -103,7 +103,7 @@ class Maintenance:
         return RaftStatusRequest(self._last_status_id, wants_view)
 
     def raft_status(self, status: RaftStatus, members: MemberTable, *, needs_user: bool) -> None:
-        """Answer the waiting status and health requests. ``needs_user`` is true if authentication is on."""
+        """Respond to the pending status and health requests. ``needs_user`` is true if authentication is enabled."""
         if status.request_id != self._last_status_id:
             return
         statuses, self._statuses = self._statuses, []
@@ -138,13 +138,13 @@ class Maintenance:
                 self._replies.answer(pending, HealthResponse(response.header, verdict, removed))
 
     def _verdict(self, view: ClusterView) -> str:
-        """Return the health verdict as JSON. It uses the store's alarms, which are newer than the raft actor's."""
+        """Return the health verdict as JSON, using the store's alarms because the raft actor's copy may be stale."""
         condition = replace(view.own.condition, alarms=tuple(self._reads.alarms()))
         view = replace(view, own=replace(view.own, condition=condition))
         return msgspec.json.encode(assess(view, self._options.wall_seconds())).decode()
 
     def raft_restarted(self, now: float) -> None:
-        """Repeat the status query, which the new raft actor has not received."""
+        """Resend the status query, since the restarted raft actor has not received it."""
         if self._statuses:
             self.ask_status_at = now
 
@@ -153,11 +153,11 @@ class Maintenance:
     def move_leader(
         self, pending: Pending, info: LeaderInfo, members: MemberTable
     ) -> TransferLeader | None:
-        """Return the message for the raft actor, or None if the request has already been answered.
+        """Return the transfer message to send to the raft actor, or None if the request has already completed.
 
         Raises:
-            NotLeader: only the leader may be asked, as in etcd.
-            BadLeaderTransferee: the target has no vote.
+            NotLeader: this member is not the leader. As in etcd, the request must be sent to the leader.
+            BadLeaderTransferee: the target is not a voting member.
         """
         target = cast(MoveLeaderRequest, pending.request).target_id
         if info.leader != self._options.node_id:
@@ -173,7 +173,7 @@ class Maintenance:
         return TransferLeader(target)
 
     def leader_changed(self, info: LeaderInfo) -> None:
-        """Answer the MoveLeader requests whose target has become the leader."""
+        """Complete any MoveLeader requests whose target is now the leader."""
         moves, self._moves = self._moves, []
         for pending in moves:
             if cast(MoveLeaderRequest, pending.request).target_id == info.leader:
@@ -194,7 +194,7 @@ class Maintenance:
         return Defragment(self._last_defragment_id, _rest_seconds(pending))
 
     def defragmented(self, message: Defragmented, term: Term) -> None:
-        """Answer a client with the result of its defragmentation."""
+        """Send the result of a defragmentation to the client that requested it."""
         pending = self._defragments.pop(message.request_id, None)
         if pending is None:
             return
@@ -204,13 +204,19 @@ class Maintenance:
             self._replies.answer(pending, DefragmentResponse(self._header(term)))
 
     def apply_restarted(self) -> None:
-        """Fail the defragmentations that were waiting for the old apply actor."""
+        """Fail the defragment requests that were pending when the apply actor restarted."""
         given_up, self._defragments = self._defragments, {}
         for pending in given_up.values():
-            self._replies.fail(pending, DefragmentFailed("apply restarted meanwhile"))
+            self._replies.fail(
+                pending,
+                DefragmentFailed("the apply actor restarted while the request was in progress"),
+            )
 
     def read_snapshot(self, pending: Pending, needed_index: Index) -> SnapshotRead:
-        """Ask the snapshot actor for a part. The first part waits until the whole file has been made."""
+        """Request part of a snapshot from the snapshot actor.
+
+        The first read blocks until the whole file has been written.
+        """
         request = cast(SnapshotReadRequest, pending.request)
         pending.deadline = float("inf")
         self._last_snapshot_read_id += 1
@@ -233,10 +239,15 @@ class Maintenance:
             self._replies.answer(pending, response)
 
     def snapshot_restarted(self) -> None:
-        """Fail the requests that were waiting for the old snapshot actor."""
+        """Fail the requests that were pending when the snapshot actor restarted."""
         given_up, self._snapshot_reads = self._snapshot_reads, {}
         for pending in given_up.values():
-            self._replies.fail(pending, SnapshotUnavailable("snapshot restarted meanwhile"))
+            self._replies.fail(
+                pending,
+                SnapshotUnavailable(
+                    "the snapshot actor restarted while the request was in progress"
+                ),
+            )
 
     def _header(self, term: Term) -> ResponseHeader:
         return ResponseHeader(self._reads.current_revision(), term)

@@ -1,12 +1,12 @@
 """Forwards membership changes from clients to the leader, and delivers the results.
 
-The leader's raft actor decides whether a change may be proposed, and this member's apply actor reports its
-completion. If a change is refused because there is no leader or another change is in progress, it has had no
-effect, and is retried until the request times out.
+The leader's raft actor decides whether a change may be proposed, and this member's apply actor reports when it has
+completed. A change that is rejected because there is no leader or because another change is in progress has had no
+effect, so it is retried until the request times out.
 
 Invariants
-    - A change that may have been appended to the log is never asked for again.
-    - If the outcome is unknown, the client is told so.
+    - A change that may have been appended to the log is never retried.
+    - If the outcome of a change cannot be determined, the client is notified of that.
 """
 
 from __future__ import annotations
@@ -49,13 +49,13 @@ from zetcd.messages.kv import ResponseHeader
 from zetcd.messages.node import ChangeMember, ChangeMemberRefused, MemberChanged
 from zetcd.messages.raft import ConfChange, ConfChangeType
 
-#: Delay before a temporarily refused change is requested again.
+#: Delay before retrying a change that failed with a transient error.
 RETRY_SECONDS: Final = 0.05
-#: The maximum number of peer URLs per member. etcd has no limit, but our messages must be bounded.
+#: Maximum number of peer URLs per member. etcd has no such limit, but zetcd's messages must be bounded in size.
 _URLS_MAX: Final = 16
 #: The maximum length of a peer URL.
 _URL_CHARACTERS_MAX: Final = 512
-#: Transient refusals.
+#: Error numbers that indicate a transient failure.
 _PASSING: Final = frozenset(
     {NoLeader.number, NotLeader.number, LeaderChanged.number, RequestTooManyRequests.number}
 )
@@ -68,7 +68,7 @@ class _Change:
     pending: Pending
     kind: ConfChangeType
     member_id: NodeID
-    #: The member to add or update, or None if the request only names an existing member by id.
+    #: The member to add or update, or None if the request only refers to an existing member by id.
     member: Member | None
     #: The id of the outstanding request, or 0 if there is none.
     request_id: RequestID = 0
@@ -76,10 +76,10 @@ class _Change:
 
 
 class MemberChanges:
-    """The membership changes that the clients of one gateway ask for."""
+    """Tracks the membership changes requested by a gateway's clients."""
 
     def __init__(self, options: GatewayOptions, replies: Replies, gate: Gate) -> None:
-        """Start empty; ``gate`` confirms refusals."""
+        """Initialize with no pending changes. ``gate`` is used to recheck rejections that may be stale."""
         self._gate = gate
         self._options = options
         self._replies = replies
@@ -87,11 +87,12 @@ class MemberChanges:
         self._packed_origin = encode(self._origin)
         self._changes: list[_Change] = []
         self._last_request_id = 0
-        #: Whether a leader is known. Without one nothing is sent, so a request that times out has had no effect.
+        #: Whether this member has a leader. Nothing is sent while there is no leader, so a request that times out
+        #: waiting for one has had no effect.
         self.has_leader = False
 
     def add(self, pending: Pending) -> None:
-        """Queue a request, to be sent in this turn.
+        """Queue a request to be sent in the current event loop iteration.
 
         Raises:
             ZetcdError: the request is invalid.
@@ -99,7 +100,7 @@ class MemberChanges:
         request = pending.request
         if isinstance(request, MemberAddRequest):
             urls = _checked_urls(request.peer_urls)
-            # As in etcd, the id is derived from the time, and not from the cluster's token.
+            # As in etcd, the id is derived from the current time rather than the cluster token.
             node_id = member_id_of(urls, "", self._options.wall_seconds())
             kind = ConfChangeType.ADD_LEARNER if request.is_learner else ConfChangeType.ADD_NODE
             member = Member(node_id, "", urls, is_learner=request.is_learner)
@@ -107,7 +108,7 @@ class MemberChanges:
             return
         node_id = cast(MemberUpdateRequest, request).id
         if not node_id:
-            raise MemberNotFound("no member has the id 0")
+            raise MemberNotFound("0 is not a valid member id")
         if isinstance(request, MemberUpdateRequest):
             member = Member(node_id, "", _checked_urls(request.peer_urls))
             self._changes.append(_Change(pending, ConfChangeType.UPDATE_NODE, node_id, member))
@@ -138,7 +139,7 @@ class MemberChanges:
         return ChangeMember(self._origin, change.request_id, conf_change)
 
     def refused(self, refusal: ChangeMemberRefused, now: float) -> None:
-        """Handle a refusal from the leader, or from a raft actor that knows no leader."""
+        """Handle a rejection from the leader, or from a raft actor that has no leader."""
         change = self._find(refusal.request_id)
         if change is None:
             return
@@ -156,7 +157,7 @@ class MemberChanges:
             self._replies.fail(change.pending, error)
 
     def changed(self, changed: MemberChanged, term: Term) -> None:
-        """Handle the apply actor's report that a change is applied."""
+        """Handle a notification from the apply actor that a change has been applied."""
         change = self._find(changed.request_id)
         if change is None:
             return
@@ -178,7 +179,7 @@ class MemberChanges:
             self._replies.fail(change.pending, UnknownOutcome(why))
 
     def wake_at(self) -> float:
-        """Return when `take` is next due, or infinity if only new input can give it work."""
+        """Return when `take` should next be called, or infinity if there is nothing to do until new input arrives."""
         if not self._changes or not self.has_leader:
             return float("inf")
         return min(
@@ -197,24 +198,24 @@ _RESPONSES: Final[dict[type[Message], Callable[[ResponseHeader, tuple[Member, ..
 
 
 def _checked_urls(urls: tuple[str, ...]) -> tuple[str, ...]:
-    """Return the peer URLs, sorted as etcd does.
+    """Validate the peer URLs and return them sorted, as etcd does.
 
     Raises:
-        MemberBadURLs: there is no URL, or a URL is invalid.
+        MemberBadURLs: no URLs were given, or one of them is invalid.
     """
     if not 0 < len(urls) <= _URLS_MAX:
-        raise MemberBadURLs(f"{len(urls)} URLs are given, must be 1 to {_URLS_MAX}")
+        raise MemberBadURLs(f"got {len(urls)} URLs, expected between 1 and {_URLS_MAX}")
     if len(set(urls)) < len(urls):
-        raise MemberBadURLs("a URL is given twice")
+        raise MemberBadURLs("the same URL was specified more than once")
     for url in urls:
         if len(url) > _URL_CHARACTERS_MAX:
             raise MemberBadURLs(
-                f"a URL has {len(url)} characters, and the limit is {_URL_CHARACTERS_MAX}"
+                f"one of the URLs is {len(url)} characters long, but the limit is {_URL_CHARACTERS_MAX}"
             )
         try:
             address = parse_url(url, PEER_SCHEMES)
         except ValueError as error:
             raise MemberBadURLs(f"{url!r} {error}") from None
         if address.is_any_host:
-            raise MemberBadURLs(f"{url} stands for every interface")
+            raise MemberBadURLs(f"{url} is a wildcard address, not a specific host")
     return tuple(sorted(urls))

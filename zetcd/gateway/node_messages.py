@@ -59,7 +59,11 @@ from zetcd.messages.top import TopAnswer
 
 
 class _Barrier(Message, frozen=True):
-    """A placeholder read. Once its read index is applied, unanswered proposals from before ``term`` are lost."""
+    """A placeholder read used to detect lost proposals.
+
+    Once its read index has been applied, any proposal from before ``term`` that still has no result is known to be
+    lost.
+    """
 
     term: int
 
@@ -87,7 +91,7 @@ class NodeMessages:
         self._standing = to.gate.standing
         self._limits = to.admission.limits
         self.leader_absence = LeaderAbsence(options.election_timeout_seconds)
-        #: Whether the apply actor is executing a log entry that takes a long time.
+        #: Whether the apply actor is busy with a slow log entry.
         self.is_apply_busy = False
         #: Whether the store was recently unreadable because it was replaced or fell behind.
         self.was_unreadable = True
@@ -128,7 +132,9 @@ class NodeMessages:
         elif type(message) in self._handlers:
             self._handlers[type(message)](message, now)
         else:
-            raise InvariantViolation(f"a gateway got {type(message).__name__}")
+            raise InvariantViolation(
+                f"the gateway received an unexpected {type(message).__name__} message"
+            )
 
     def _on_apply_busy(self, message: ApplyBusy, now: float) -> None:
         self.is_apply_busy = message.is_busy
@@ -164,7 +170,7 @@ class NodeMessages:
 
     def _on_password_checked(self, checked: PasswordChecked, now: float) -> None:
         if not self.is_readable():
-            # The store was replaced meanwhile, and may have an old password.
+            # The store was replaced during the check and may now contain an outdated password.
             checked = PasswordChecked(checked.request_id, error=TimeoutWaitAppliedIndex.number)
         self._to.logins.checked(checked)
 
@@ -172,23 +178,23 @@ class NodeMessages:
         return self._standing.obstacle(Need.READING) is None
 
     def note_store(self) -> None:
-        """Record the store's applied index, so that a replacement store is not served until it has caught up."""
+        """Record the store's applied index, so that a replacement store is not read until it has caught up."""
         self._standing.note_applied(self._to.reads.applied_index())
         self._gate.changed()
 
     def not_sent(self, message: ToRaft | ToApply, now: float) -> None:
-        """Handle a message that could not be sent as if its actor had refused it, unless it is retried anyway."""
+        """Treat a message that could not be sent as rejected by its recipient, unless it will be retried anyway."""
         if type(message) is Propose:
             self._to.proposals.refused(ProposeRefused(message.batch_id, NoLeader.number), now)
         elif type(message) is ChangeMember:
             refusal = ChangeMemberRefused(message.origin, message.request_id, NoLeader.number)
             self._to.changes.refused(refusal, now)
         elif type(message) is Defragment:
-            failed = Defragmented(message.request_id, "the apply process cannot be reached")
+            failed = Defragmented(message.request_id, "the apply process is unreachable")
             self._to.maintenance.defragmented(failed, self._to.info.term)
         elif type(message) is SnapshotRead:
             missing = SnapshotPart(
-                message.request_id, 0, failure="the snapshot process cannot be reached"
+                message.request_id, 0, failure="the snapshot process is unreachable"
             )
             self._to.maintenance.snapshot_part(missing, self._to.info.term)
         elif type(message) is PasswordCheck:
@@ -199,7 +205,7 @@ class NodeMessages:
             self._to.logins.hashed(PasswordHashed(message.request_id, error=busy))
 
     def neighbour_started(self, neighbour: ActorRole, now: float) -> None:
-        """Handle the restart of another actor, which has lost its state and its unsent messages."""
+        """Handle the restart of another actor. The restarted actor has lost its state and any unsent messages."""
         if neighbour is ActorRole.RAFT:
             self._give_up_proposals("raft")
             self._to.rounds.ask_again(now)
@@ -218,18 +224,20 @@ class NodeMessages:
     def _give_up_proposals(self, actor: str) -> None:
         """Fail all proposed requests with an unknown outcome, because ``actor`` has restarted."""
         self._to.proposals.fail_proposed(
-            UnknownOutcome(f"{actor} restarted while the request was proposed")
+            UnknownOutcome(f"the {actor} actor restarted while the request was in flight")
         )
-        self._to.changes.fail_asked(f"{actor} restarted while the change was proposed")
+        self._to.changes.fail_asked(
+            f"the {actor} actor restarted while the membership change was in flight"
+        )
 
     def _on_read_index(self, message: ReadIndexResult, now: float) -> None:
-        """Resume the reads of a round once their index is applied."""
+        """Schedule a round's reads to resume once their read index has been applied."""
         confirmed = self._to.rounds.result(message, now)
         if confirmed is None:
             return
         index, pendings = confirmed
-        # The apply actor sends results and memberships through the same pipe as `ApplyReached`. A request that
-        # depends on them must therefore wait for `ApplyReached`, even if the store is up to date.
+        # The apply actor sends results and membership updates through the same pipe as `ApplyReached`. Requests that
+        # depend on those messages must therefore wait for `ApplyReached`, even if the store is already up to date.
         ordered = [each for each in pendings if type(each.request) in _NEED_APPLY]
         self._to.reads.wait_for(
             index, [each for each in pendings if type(each.request) not in _NEED_APPLY]
@@ -238,7 +246,7 @@ class NodeMessages:
             self._to.reads.wait_for_message(index, ordered)
 
     def _on_apply_reached(self, message: ApplyReached, now: float) -> None:
-        """Resume everything that waited for this index."""
+        """Resume all requests that were waiting for this index to be applied."""
         waited = self._to.reads.reached(message.index)
         if not self._gate.is_clear:
             self._gate.changed()
@@ -269,7 +277,7 @@ class NodeMessages:
             self._replies.fail(pending, self._options.defects.contain("a log-in", error))
 
     def _on_leader_info(self, info: LeaderInfo, now: float) -> None:
-        """Record the current leader. Requests that were sent to an earlier leader may be lost."""
+        """Record the current leader. Requests sent to a previous leader may have been lost."""
         before, self._to.info = self._to.info, info
         self.leader_absence.note(now, has_leader=bool(info.leader))
         if before.leader and not info.leader and info.term > before.term:
@@ -291,7 +299,8 @@ class NodeMessages:
         self._to.questions.ask_again(now)
         self._to.maintenance.leader_changed(info)
         if self._to.proposals.has_older_than(info.term):
-            # Every earlier proposal that survived the election is applied before this barrier's read index.
+            # Any earlier proposal that survived the election will have been applied by the time this barrier's read
+            # index is reached.
             barrier = Pending(None, 0, _Barrier(info.term), started=now, deadline=float("inf"))
             self._to.rounds.add(barrier)
 

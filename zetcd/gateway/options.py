@@ -1,4 +1,4 @@
-"""The identity and the limits with which a gateway starts."""
+"""Gateway startup options, such as identity and limits."""
 
 from __future__ import annotations
 
@@ -19,7 +19,7 @@ from zetcd.messages.node import ActorRole, Origin
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class GatewayOptions:
-    """Identity and limits of one gateway."""
+    """A gateway's identity and limits."""
 
     cluster_id: int
     node_id: NodeID
@@ -27,45 +27,45 @@ class GatewayOptions:
     server_version: str
     #: The kind of gateway. Together with the instance number, it forms the gateway's address within the node.
     role: ActorRole = ActorRole.GATEWAY
-    #: The index of this gateway among the gateways of the same kind.
+    #: This gateway's index among gateways of the same kind.
     instance: int
-    #: The incarnation number of this process, which is part of session ids, batch origins and lease ids.
+    #: This process's incarnation number. Used in session ids, batch origins and lease ids.
     incarnation: int
-    #: A random number chosen when the node starts, which is part of batch origins and lease ids.
+    #: A random number generated at node startup. Used in batch origins and lease ids.
     start_id: int = 0
-    #: The random key from which the sessions' fencing secrets are derived.
+    #: Random key used to derive each session's fencing secret.
     fence_key: bytes = field(default_factory=secrets.token_bytes, repr=False)
     #: The ``[gateway]`` section of the configuration.
     limits: GatewayConfig
-    #: Largest request body, in bytes; etcd's ``max-request-bytes``.
+    #: Maximum request body size in bytes (etcd's ``max-request-bytes``).
     request_bytes_max: int
-    #: The maximum number of operations in a transaction; etcd's ``max-txn-ops``.
+    #: Maximum number of operations in a transaction (etcd's ``max-txn-ops``).
     txn_ops_max: int
-    #: The store is full when its used pages reach this size. A value of 0 or less means no limit.
+    #: The store is considered full when the pages in use reach this size. A value of 0 or less means no limit.
     quota_bytes: int
-    #: Shorter TTLs are raised to this *before* they are proposed, so that members whose election
-    #: timeouts differ still store the same lease.
+    #: Minimum lease TTL. Shorter TTLs are rounded up *before* being proposed, so that members with different election
+    #: timeouts still store the same lease.
     lease_ttl_seconds_min: int = 2
     #: The request timeout. As in etcd, it is 5 s plus twice the election timeout.
     request_timeout_seconds: float
     election_timeout_seconds: float = 1.0
     #: Requests that take longer than this are logged as slow.
     slow_request_seconds: float = float("inf")
-    #: Returns Unix time in seconds. It is used only to derive the ids of new members, as in etcd.
+    #: Returns the Unix time in seconds. Used to derive the ids of new members, as in etcd.
     wall_seconds: Callable[[], int]
-    #: The token provider; None if password log-ins are disabled.
+    #: The token provider, or None if password login is disabled.
     tokens: Tokens | None = None
-    #: The keys that encrypt proposals; None without encryption.
+    #: Keys used to encrypt proposals, or None if encryption is disabled.
     encryption_keys: EncryptionKeys | None = None
-    #: The audit log, or None if auditing is off.
+    #: The audit log, or None if auditing is disabled.
     audit: Audit | None = None
-    #: Receives every failed request, and logs the authentication failures.
+    #: Logs authentication failures. Every failed request is passed to it.
     failures: FailureLog = field(default_factory=FailureLog)
-    #: The minimum number of characters in a new password; see `password-length-min`.
+    #: Minimum length of a new password, in characters. See `password-length-min`.
     password_length_min: int = 0
     #: Records unexpected exceptions from individual connections and calls.
     defects: Defects = field(default_factory=Defects)
-    #: Encodes one key of a list in the protocol's format. If this is None, lists are returned as `KeyValue`s.
+    #: Encodes one key of a range result in the protocol's wire format. If None, results are returned as `KeyValue`s.
     encode_key: Callable[[KeyValue], bytes] | None = None
 
     @property
@@ -75,10 +75,10 @@ class GatewayOptions:
 
     @property
     def ping_interval_seconds(self) -> float:
-        """How long a session may be silent before it is pinged."""
+        """How long a session may be idle before it is pinged."""
         return self.limits.ping_interval
 
     @property
     def dead_after_seconds(self) -> float:
-        """How long a session may be silent before it is closed."""
+        """How long a session may be unresponsive before it is closed."""
         return self.limits.ping_interval * self.limits.dead_after_missed

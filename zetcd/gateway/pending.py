@@ -1,4 +1,4 @@
-"""The state of a request that is waiting for its response, and the interface for answering it."""
+"""Defines the state of a pending request and the interface for responding to it."""
 
 from __future__ import annotations
 
@@ -14,16 +14,16 @@ from zetcd.messages.kv import RangeResponse
 
 
 class Credentials(Protocol):
-    """The credentials that a client presents. They are checked only while authentication is on."""
+    """The credentials presented by a client. They are only checked when authentication is enabled."""
 
     @property
     def token(self) -> str:
-        """The token from the client's log-in; empty if it has none."""
+        """The auth token that the client received at login, or empty if there is none."""
         ...
 
     @property
     def common_name(self) -> str:
-        """The common name of the client's certificate; empty if it identifies no user."""
+        """The common name from the client's certificate, or empty if it does not identify a user."""
         ...
 
 
@@ -35,29 +35,33 @@ class _NoCredentials:
 
 
 class ProvenUser:
-    """Credentials for a user who was authenticated earlier in the same call. They stay valid if the token expires."""
+    """Credentials for a user who was authenticated earlier in the same call.
+
+    They remain valid even if the token expires.
+    """
 
     def __init__(self, user: str) -> None:
-        """Identify the caller as ``user``, as a certificate would."""
+        """Create credentials that identify the caller as ``user``, in the same way as a client certificate."""
         self.token = ""
         self.common_name = user
 
 
-#: The credentials of a client that presents none.
+#: Credentials for an anonymous client.
 NOTHING: Final[Credentials] = _NoCredentials()
-#: Credentials of the member itself, which may read everything.
+#: Credentials for the member's own internal requests. They grant read access to everything.
 INSIDE: Final[Credentials] = _NoCredentials()
 
 
 class Pending:
-    """The state of one client request, from its arrival until it is answered.
+    """The state of a client request, from arrival to completion.
 
     Invariants
-        - It is answered at most once: `Replies` ignores an entry that is not open.
-        - Closing it (answer, cancel, lost client) undoes nothing: a proposed mutation still
-          happens.
+        - A request gets at most one response, because `Replies` ignores closed requests.
+        - Closing a request (on response, cancellation or disconnect) does not undo anything. In particular, it does not
+          cancel a write that has already been proposed.
 
-    This is a plain class with slots, because every request creates one (0.2 µs, half the cost of a dataclass).
+    One instance is created per request, so this is a plain class with slots. Constructing it takes 0.2 µs, half as long
+    as a dataclass.
     """
 
     __slots__ = (
@@ -91,44 +95,46 @@ class Pending:
         """Create an open request.
 
         Args:
-            owner: the receiver of the answer, which is the session in the native protocol.
+            owner: the recipient of the response. In the native protocol, this is the session.
             request_id: the id that the client uses for the request.
             request: the decoded and validated request.
             started: the arrival time, in monotonic seconds.
             deadline: when the request times out, in monotonic seconds.
-            body_bytes: size of the request as its client sent it.
+            body_bytes: the size of the request as sent by the client.
         """
         self.owner = owner
         self.request_id = request_id
         self.request = request
         self.started = started
         self.deadline = deadline
-        #: The client's own deadline, or None if it sent none. It may be later than ``deadline``.
+        #: The client's own deadline, or None if it did not set one. This may be later than ``deadline``.
         self.client_deadline: float | None = None
         self.body_bytes = body_bytes
         #: The client's credentials.
         self.credentials = NOTHING
-        #: The user who makes the request; None if not determined, such as while authentication is off.
+        #: The user making the request, or None if no user has been identified (for example, when authentication is
+        #: disabled).
         self.caller: Caller | None = None
         #: The prefix of the request's write id (`zetcd.gateway.fencing`), or empty if it cannot be fenced.
         self.write_id_start = b""
         self.is_open = True
-        #: Whether this member has caught up with everything that was committed before the request arrived.
+        #: Whether this member has applied all entries that were committed before the request arrived.
         self.is_confirmed = False
-        #: Whether the request may be in the log, regardless of what happens to its response.
+        #: Whether the request has been proposed and may therefore be in the log, even if the client never gets a
+        #: response.
         self.is_proposed = False
-        #: The size of the response data that was handled in parts or kept in encoded form; see `long_lists`.
+        #: Size of the response data that was handled in parts or left encoded. See `long_lists`.
         self.parts_bytes = 0
-        #: The leader's response, if it must be completed from the local store.
+        #: The leader's response, if data from the local store still has to be added to it.
         self.leader_answer: Message | None = None
 
 
 class TakesEncodedRanges:
-    """Marks the response recipients that accept range results as an `EncodedRange`."""
+    """Marker class for response recipients that accept range results as an `EncodedRange`."""
 
 
 def begun_nothing(error: ZetcdError) -> ZetcdError:
-    """Mark an AMBIGUOUS error as SAFE to retry, because its request certainly did not start."""
+    """Reclassify an AMBIGUOUS error as SAFE to retry, for a request that is known not to have started."""
     if error.retry is RetryClass.AMBIGUOUS:
         error.retry = RetryClass.SAFE
     return error
@@ -138,19 +144,19 @@ class Replies(Protocol):
     """The interface for sending responses. A response to a closed request is ignored."""
 
     def answer(self, pending: Pending, response: Message) -> None:
-        """End the request with a response that this gateway built."""
+        """Complete the request with a response built by this gateway."""
         ...
 
     def answer_encoded(self, pending: Pending, body: bytes | msgspec.Raw) -> None:
-        """End the request with a response that another actor made and encoded."""
+        """Complete the request with a response that was built and encoded by another actor."""
         ...
 
     def can_take(self, pending: Pending, now: float) -> bool:
-        """Return whether the client has room for another response, which may be large."""
+        """Return whether the client can accept another, possibly large, response."""
         ...
 
     def taken_bytes(self, pending: Pending) -> int:
-        """Return a counter that increases whenever this request's client reads any response."""
+        """Return a counter that increases whenever the client reads response data, for this or any other request."""
         ...
 
     def connection_of(self, pending: Pending) -> int:
@@ -158,21 +164,21 @@ class Replies(Protocol):
         ...
 
     def unsent_bytes(self) -> int:
-        """Return the size of the large responses that are built but not yet sent."""
+        """Return the total size of the large responses that have been built but not yet sent."""
         ...
 
     def answer_part(self, pending: Pending, part: RangeResponse) -> bool:
-        """Send part of a response. Return False if the client must read first; the caller then retries later."""
+        """Send part of a response. Return False if the client's queue is full and the caller should retry later."""
         ...
 
     def fail(self, pending: Pending, error: ZetcdError) -> None:
-        """End the request with an error."""
+        """Fail the request with an error."""
         ...
 
     def fail_encoded(self, pending: Pending, body: bytes | msgspec.Raw) -> None:
-        """End the request with an encoded `ErrorBody`."""
+        """Fail the request with an encoded `ErrorBody`."""
         ...
 
     def waiting(self) -> Iterable[Pending]:
-        """Yield every open request. The caller must not close any during the iteration."""
+        """Yield all open requests. The caller must not close any of them while iterating."""
         ...

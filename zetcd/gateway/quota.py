@@ -1,8 +1,8 @@
-"""Enforces the quota: refuses writes that would grow a full store, and decides when to raise the alarm.
+"""Enforces the quota by rejecting writes that would grow a full store and deciding when to raise the NOSPACE alarm.
 
-Unlike etcd, zetcd counts the used pages rather than the file size, so a compaction frees space without a
-defragmentation. The alarm makes every member refuse writes that need space. It stays active until it is disarmed,
-either by an administrator as in etcd, or automatically (`zetcd.health.quota.disarm`).
+Unlike etcd, zetcd counts the pages in use rather than the file size, so compaction frees space without defragmentation.
+While the alarm is active, all members reject writes that need space. The alarm remains active until it is disarmed,
+either by an administrator (as in etcd) or automatically (see `zetcd.health.quota.disarm`).
 """
 
 from __future__ import annotations
@@ -20,30 +20,30 @@ from zetcd.gateway.read_server import ReadServer
 from zetcd.gateway.reads.plain_size import DowngradeRoom
 from zetcd.messages.cluster import AlarmAction, AlarmMember, AlarmRequest, AlarmType
 
-#: How often the size of the store is looked up.
+#: Interval between store size measurements.
 SIZE_INTERVAL_SECONDS: Final = 0.25
-#: Before a request is refused, the store is measured again if the last measurement is older than this.
+#: If the latest measurement is older than this, the store is measured again before a request is rejected.
 SIZE_STALE_SECONDS: Final = 0.02
-#: The minimum interval between proposals of the alarm. An earlier proposal may be lost, or still in flight.
+#: Minimum interval between alarm proposals. An earlier proposal may have been lost or may still be in flight.
 ALARM_INTERVAL_SECONDS: Final = 0.5
 
 
 class Quota:
-    """Tracks the store's size against the quota at one gateway."""
+    """Tracks the store size on behalf of a gateway and checks it against the quota."""
 
     def __init__(self, options: GatewayOptions, reads: ReadServer) -> None:
-        """Start with an unknown size; ``reads`` provides access to the store."""
+        """Initialize with the store size not yet measured. ``reads`` provides access to the store."""
         self._quota_bytes = options.quota_bytes
-        #: A store below this size is far from the quota, so its free pages need not be subtracted.
+        #: A store smaller than this is well under the quota, so there is no need to subtract its free pages.
         self._near_bytes = max(0, options.quota_bytes) // 2 or sys.maxsize
         self._node_id = options.node_id
         self._reads = reads
         self._size = BackendSize(0, 0)
         #: Whether the last measurement excluded free pages.
         self._is_exact = False
-        #: When `measure` is due.
+        #: When `measure` should next be called.
         self.measure_at = float("-inf")
-        #: When `due_alarm` must next be called, or infinity if no request was refused.
+        #: When `due_alarm` should next be called, or infinity if no request has been rejected.
         self.alarm_at = float("inf")
         self._next_alarm_at = float("-inf")
         self._refused_bytes = 0
@@ -52,8 +52,8 @@ class Quota:
         """Check that there is room for a request that may add ``cost_bytes`` to the store.
 
         Raises:
-            NoSpace: there is no room for it. Only a confirmed refusal raises the alarm: a member that
-                is behind may not have applied the compaction that made room.
+            NoSpace: the request does not fit. The alarm is only raised once the rejection has been confirmed, because a
+                lagging member may not yet have applied a compaction that freed space.
         """
         if not cost_bytes or not self._size.refusal(cost_bytes, self._quota_bytes):
             return
@@ -75,19 +75,25 @@ class Quota:
     def check_downgrade(
         self, pending: Pending, conclude: Callable[[NotCapable | None], None]
     ) -> None:
-        """Check whether the uncompressed store would fit in the quota, and pass the error or None to ``conclude``."""
+        """Check whether the store would fit its quota if decompressed. Call ``conclude`` with an error or None."""
         self._reads.add_room_check(pending, DowngradeRoom(self._quota_bytes, conclude))
 
     def refusal_of_any_put(self) -> str:
-        """Return why even the smallest put would be refused as of the last measurement, or "" if it would fit."""
+        """Return the reason why even the smallest put would be rejected, or "" if it would fit.
+
+        The result is based on the latest measurement.
+        """
         return self._size.refusal(PUT_COST_BYTES, self._quota_bytes)
 
     def store_advanced(self) -> None:
-        """Force a new measurement before the next refusal, because the store has just caught up with the leader."""
+        """Force a new measurement before the next rejection, because the store has just caught up with the leader."""
         self._is_exact = False
 
     def measure(self, now: float, exact_from: int | None = None) -> None:
-        """Measure the store, if there is one. By default, the size is exact only if it may be near the quota."""
+        """Measure the store, if one is attached.
+
+        By default, the result is exact only if the store may be near its quota.
+        """
         size = self._reads.store_size(self._near_bytes if exact_from is None else exact_from)
         self._is_exact = exact_from == 0
         if size is not None:
@@ -95,7 +101,7 @@ class Quota:
             self._size = size
 
     def due_alarm(self, now: float) -> AlarmRequest | None:
-        """Return the alarm to raise for this member, or None if it is already active or there is room again."""
+        """Return the alarm to raise for this member, or None if it is already active or space has been freed."""
         self.measure(now, exact_from=0)
         self.alarm_at = float("inf")
         if not self._size.refusal(self._refused_bytes, self._quota_bytes):

@@ -1,7 +1,8 @@
-"""Schedules reads round-robin: first among connections, and then among the reads of each connection.
+"""Schedules reads round-robin, first across connections and then within each connection.
 
-It also bounds the total memory of all reads. Memory is *short* once half of `read-memory-bytes-max` is in use. Only
-the largest read may then grow, and the others wait for it.
+The scheduler also limits the total memory used by reads. Memory is considered *short* once half of
+`read-memory-bytes-max` is in use. At that point, only the largest read may allocate more, and the others must wait for
+it.
 """
 
 from __future__ import annotations
@@ -13,28 +14,28 @@ from zetcd.gateway.pending import Pending
 from zetcd.gateway.reads.turn import Slices
 from zetcd.messages.kv import RangeResponse
 
-#: A read that cannot continue is retried after this time.
+#: Delay before retrying a blocked read.
 RETRY_SECONDS: Final = 0.01
-#: A read that holds less memory than this never has to wait for memory.
+#: Reads that use less memory than this never have to wait for memory.
 _SMALL_BYTES: Final = 32 * 1024
 
 
 class RunningRead:
-    """A read that is being executed in steps."""
+    """The state of a read that is being executed incrementally."""
 
     def __init__(self, pending: Pending, connection: int) -> None:
         self.pending = pending
         self.connection = connection
         #: The read's remaining steps, or None if the read must be started or restarted.
         self.slices: Slices | None = None
-        #: A part that the client was not ready to take.
+        #: A partial response that the client was not ready to receive.
         self.part: RangeResponse | None = None
         self.has_sent = False
         self.starts_count = 0
         self.held_bytes = 0
-        #: Whether the read has needed a lot of memory before, and is therefore expected to need it again.
+        #: Whether the read has used a lot of memory before and is therefore expected to do so again.
         self.is_large = False
-        #: When the read is retried, or 0 if it is not waiting.
+        #: When the read will be retried, or 0 if it is not waiting.
         self.retry_at = 0.0
         #: The number of bytes that the client had consumed when this read was last paused.
         self.taken_bytes = -1
@@ -43,17 +44,17 @@ class RunningRead:
 
 
 class ReadQueue:
-    """The reads of one gateway that have more steps to run.
+    """A gateway's queue of unfinished reads.
 
-    Invariant: ``_order`` has each key of ``_lanes`` once, and no lane is empty.
+    Invariant: each key in ``_lanes`` appears exactly once in ``_order``, and no lane is empty.
     """
 
     def __init__(self, memory_bytes_max: int) -> None:
-        """Start empty. ``memory_bytes_max`` limits the total memory of all reads except the largest."""
+        """Create an empty queue. ``memory_bytes_max`` limits the total memory used by all reads except the largest."""
         self._memory_bytes_max = memory_bytes_max
         self._lanes: dict[int, deque[RunningRead]] = {}
         self._order: deque[int] = deque()
-        #: Reads that wait for a retry, sorted by `RunningRead.retry_at`.
+        #: Reads waiting to be retried, sorted by `RunningRead.retry_at`.
         self._waiting: deque[RunningRead] = deque()
         self._holders: dict[RunningRead, None] = {}
         self._largest: RunningRead | None = None
@@ -74,13 +75,13 @@ class ReadQueue:
         self._waiting.append(answer)
 
     def wake(self, now: float, answers_max: int) -> None:
-        """Requeue the reads whose retry time has come."""
+        """Requeue the reads that are due for a retry."""
         while self._waiting and answers_max and self._waiting[0].retry_at <= now:
             self.add(self._waiting.popleft())
             answers_max -= 1
 
     def take(self) -> RunningRead | None:
-        """Return the next read. The caller must requeue it or end it."""
+        """Dequeue the next read. The caller must either requeue it or finish it."""
         if not self._order:
             return None
         connection = self._order.popleft()
@@ -93,7 +94,7 @@ class ReadQueue:
         return answer
 
     def wake_at(self) -> float:
-        """Return when the next read can run, or infinity if there is none."""
+        """Return when the next read can run, or infinity if no reads are queued."""
         if self._order:
             return 0.0
         return self._waiting[0].retry_at if self._waiting else float("inf")
@@ -101,7 +102,7 @@ class ReadQueue:
     # --- memory -----------------------------------------------------------------------------------
 
     def hold(self, answer: RunningRead, size: int) -> None:
-        """Record how much memory a read holds now, or 0 when it ends."""
+        """Record a read's current memory usage. Pass 0 when the read finishes."""
         before, answer.held_bytes = answer.held_bytes, size
         self.held_bytes += size - before
         if size > _SMALL_BYTES:
@@ -116,7 +117,7 @@ class ReadQueue:
 
     @property
     def is_memory_short(self) -> bool:
-        """Whether memory is short, so that reads should send their results early."""
+        """Whether memory is running low, in which case reads should flush their results early."""
         return self.held_bytes > self._memory_bytes_max // 2
 
     def must_wait(self, answer: RunningRead, unsent_bytes: int) -> bool:
@@ -142,7 +143,7 @@ class ReadQueue:
         return is_too_much and answer.held_bytes > _SMALL_BYTES and answer is not self._largest
 
     def lacks_room(self, answer: RunningRead) -> bool:
-        """Whether a large read that holds no memory yet must wait before it starts."""
+        """Whether a large read must wait for memory to become available before it can start."""
         others_bytes = self.held_bytes - (0 if self._largest is None else self._largest.held_bytes)
         is_empty = answer.held_bytes <= _SMALL_BYTES
         return answer.is_large and is_empty and others_bytes > self._memory_bytes_max // 2

@@ -1,14 +1,15 @@
-"""Makes reads linearizable. All reads that arrived before a ReadIndex request share its result.
+"""Makes reads linearizable. All reads that arrive before a ReadIndex request is sent share its result.
 
-A round's index is requested only after all of its reads have arrived. Once that index is applied, each read sees
-every write that was acknowledged before it began (Raft §8). A read that arrives while a round is in flight waits
-for the next one, because the current round could miss a write that was acknowledged in between.
+Reads are grouped into rounds, and a round's read index is only requested after all of its reads have arrived. Once that
+index has been applied, each read sees every write that was acknowledged before the read began (Raft §8). A read that
+arrives while a round is in flight must wait for the next round, because the current one could miss a write acknowledged
+in the meantime.
 
     collecting --take--> round --result--> waiting for apply --reached--> served
 
 Invariants
-    - Every request to the raft actor, including a retry, has its own id. So an answer delayed by a paused
-      process can never be mistaken for the answer to a later question.
+    - Every request to the raft actor has a unique id, including retries. A response that was delayed by a paused
+      process can therefore never be mistaken for the response to a later request.
 """
 
 from __future__ import annotations
@@ -20,13 +21,13 @@ from zetcd.common.scalars import Index
 from zetcd.gateway.pending import Pending
 from zetcd.messages.node import ReadIndex, ReadIndexResult
 
-#: Delay before a round that raft refused (no leader, leader changed) is requested again.
+#: Delay before retrying a round that the raft actor rejected because there was no leader or the leader changed.
 RETRY_SECONDS: Final = 0.02
 
 
 @dataclass(slots=True)
 class _Round:
-    """The reads that share one read index."""
+    """A group of reads that share a read index."""
 
     pendings: list[Pending]
     #: The ids of this round's ReadIndex requests. All of them were sent after the round's last read arrived.
@@ -35,10 +36,10 @@ class _Round:
 
 
 class ReadRounds:
-    """The linearizable reads of one gateway that do not have an index yet."""
+    """Tracks a gateway's linearizable reads while they wait for a read index."""
 
     def __init__(self, resend_seconds: float) -> None:
-        """Start empty. An unanswered round is retried after ``resend_seconds``."""
+        """Initialize with no reads. A round that gets no response is retried after ``resend_seconds``."""
         self._resend_seconds = resend_seconds
         self._collecting: list[Pending] = []
         self._round: _Round | None = None
@@ -48,11 +49,11 @@ class ReadRounds:
         self.repeated_count = 0
 
     def add(self, pending: Pending) -> None:
-        """Let a read take part in the next round."""
+        """Add a read to the next round."""
         self._collecting.append(pending)
 
     def take(self, now: float) -> ReadIndex | None:
-        """Return the ReadIndex request that is due now."""
+        """Return the ReadIndex request to send now, if any."""
         current = self._round
         if current is not None and now < current.ask_at:
             return None
@@ -75,12 +76,12 @@ class ReadRounds:
         return self._round
 
     def result(self, result: ReadIndexResult, now: float) -> tuple[Index, list[Pending]] | None:
-        """Handle the raft actor's answer. Return the index, and the reads that may run once it is applied."""
+        """Handle a ReadIndex result. Return the index and the reads that can run once it has been applied."""
         current = self._round
         if current is None or result.request_id not in current.request_ids:
             return None
         if result.error:
-            # An answer to an earlier attempt implies nothing about the latest attempt.
+            # Ignore failures of earlier attempts, because the latest attempt may still succeed.
             if result.request_id == current.request_ids[-1]:
                 current.ask_at = now + RETRY_SECONDS
             return None
@@ -88,12 +89,12 @@ class ReadRounds:
         return result.index, current.pendings
 
     def ask_again(self, now: float) -> None:
-        """Repeat the request now, because the raft actor has restarted or the leader has changed."""
+        """Resend the ReadIndex request immediately, because the raft actor has restarted or the leader has changed."""
         if self._round is not None:
             self._round.ask_at = now
 
     def wake_at(self) -> float:
-        """Return when `take` is next due, or infinity if only new input can give it work."""
+        """Return when `take` should next be called, or infinity if there is nothing to do until new input arrives."""
         if self._round is not None:
             return self._round.ask_at
         return 0.0 if self._collecting else float("inf")

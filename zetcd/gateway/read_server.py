@@ -1,17 +1,18 @@
-"""Answers reads from the store, in steps of bounded work.
+"""Serves reads from the store incrementally, doing a bounded amount of work per step.
 
-A serializable read is served at once, and a linearizable read once its read index is applied. All reads in a turn
-share one view of the store. `reads` implements the steps of each kind of read, and `read_queue` schedules them.
+Serializable reads are served immediately, while linearizable reads wait for their read index to be applied. All reads
+in an event loop iteration share the same view of the store. `reads` implements the steps for each kind of read, and
+`read_queue` schedules them.
 
 Invariants
-    - No step reads a store that `zetcd.health.serving` rules out, such as one that is rebuilt and has
-      not reached the read's index again. The liveness probe is the only exception.
-    - No view outlives a turn, because its pages could not be reused meanwhile. An unfinished read continues
-      in the next turn at the revision it began with.
-    - A turn does at most about `TURN_COST_MAX` of read work, so reads never starve writes.
-    - A client that does not read its answers holds up nobody else, and its reads are paused.
-    - While authentication is on, each read is authorized in the transaction that serves it. A large read is
-      authorized again when permissions change.
+    - The store is only read when `zetcd.health.serving` allows it. For example, a store that is being rebuilt is not
+      read until it has caught up to the read's index. The liveness probe is the only exception.
+    - Views never outlive an event loop iteration, because an open view prevents its pages from being reused. An
+      unfinished read continues in the next iteration at its original revision.
+    - Read work is limited to roughly `TURN_COST_MAX` per event loop iteration, so reads never starve writes.
+    - If a client stops consuming responses, its reads are paused without blocking other clients.
+    - When authentication is enabled, each read is authorized in the same transaction that serves it. A large read is
+      reauthorized if permissions change while it is running.
 """
 
 from __future__ import annotations
@@ -65,16 +66,17 @@ from zetcd.messages.standby import (
     UsersRequest,
 )
 
-#: The work limit of one turn, in keys (about 2 µs each). It amounts to a few milliseconds.
+#: Work budget per event loop iteration, measured in keys. At about 2 µs per key, this comes to a few milliseconds.
 TURN_COST_MAX: Final = 4_000
-#: Fixed cost of a read, in addition to its keys.
+#: Fixed cost per read, in addition to the cost of its keys.
 _READ_COST: Final = 4
-#: Reading this many bytes is charged the same as reading one key.
+#: Reading this many bytes costs the same as reading one key.
 _BYTES_PER_COST: Final = 1_024
-#: The maximum number of attempts for a read whose revision is compacted before it has sent anything.
+#: Maximum number of times to attempt a read. A read is restarted if its revision is compacted before any results have
+#: been sent.
 _STARTS_MAX: Final = 3
 _EVERYTHING: Final = RangeRequest(b"\0", b"\0")
-#: The handlers of the listing requests, which omit the keys that the caller may not read.
+#: Handlers for the listing requests. They omit any keys that the caller is not allowed to read.
 _LISTS: Final[dict[type, Callable[..., Slices]]] = {
     ChildrenRequest: children.list_children,
     LeasePageRequest: records.list_lease_page,
@@ -82,7 +84,7 @@ _LISTS: Final[dict[type, Callable[..., Slices]]] = {
     SearchRequest: search.search_keys,
 }
 
-#: Returns the cost limit of a read.
+#: A function that returns the budget for a read.
 BudgetOf = Callable[[Pending], Budget]
 
 
@@ -92,13 +94,13 @@ class _Wait:
 
     index: Index
     pendings: list[Pending]
-    #: Whether only a message from the apply actor ends the wait, even if the store already has the index.
+    #: Whether to wait for a message from the apply actor even if the store has already reached the index.
     needs_message: bool
     is_asked: bool = False
 
 
 class ReadServer:
-    """Serves the reads of one gateway once their read index is applied."""
+    """Serves a gateway's reads once their read index has been applied."""
 
     def __init__(
         self,
@@ -108,7 +110,7 @@ class ReadServer:
         guard: Guard,
         budget_of: BudgetOf,
     ) -> None:
-        """Start idle and without a store; ``guard`` authorizes each read."""
+        """Initialize with no store attached. ``guard`` is used to authorize each read."""
         self._backend: Backend | None = None
         self._gate = gate
         self._standing = gate.standing
@@ -116,7 +118,7 @@ class ReadServer:
         self._budget_of = budget_of
         self._defects = options.defects
         self._encode_key = options.encode_key
-        #: Whether authentication is on in this turn.
+        #: Whether authentication is enabled, as of the current event loop iteration.
         self._is_guarded = False
         self._replies = replies
         self._stall_seconds = options.dead_after_seconds
@@ -129,14 +131,14 @@ class ReadServer:
         self._waits: list[_Wait] = []
         self._probes: list[Pending] = []
         self._room_checks: deque[tuple[Pending, DowngradeRoom]] = deque()
-        #: The last `ServingState.needed_index` for which a notification was requested from the apply actor.
+        #: The most recent `ServingState.needed_index` that the apply actor was asked to send a notification for.
         self._asked_index: Index = 0
         #: These counters are reported in the gateway's status.
         self.served_count = 0
         self.ranges_count = 0
 
     def set_backend(self, backend: Backend | None) -> None:
-        """Set the store to read from. While it is None, reads wait."""
+        """Set the store to read from. Reads are blocked while the store is None."""
         self._backend = backend
         self._standing.note_store(None if backend is None else self.applied_index())
         self._blocks = KeyBlocks()
@@ -144,31 +146,37 @@ class ReadServer:
         self._turn.recent = RecentKeys()
         self._turn.encoded = None if self._encode_key is None else EncodedKeys(self._encode_key)
 
-    # --- what may be read -------------------------------------------------------------------------
+    # --- queuing reads ----------------------------------------------------------------------------
 
     def add(self, pending: Pending) -> None:
         """Queue a read that does not have to wait for a read index."""
         self._ready.append(pending)
 
     def add_probe(self, pending: Pending) -> None:
-        """Read one key regardless of the store's state, only to show that the store is readable."""
+        """Queue a single-key read that only checks whether the store is readable.
+
+        It runs regardless of the store's state.
+        """
         self._probes = [*(each for each in self._probes if each.is_open), pending]
 
     def add_room_check(self, pending: Pending, check: DowngradeRoom) -> None:
-        """Schedule a downgrade space check. It runs one step per turn until it finishes or its request ends."""
+        """Schedule a space check for a downgrade.
+
+        The check runs one step per event loop iteration until it finishes or its request is closed.
+        """
         self._room_checks.append((pending, check))
 
     def wait_for(self, index: Index, pendings: list[Pending]) -> None:
-        """Serve reads once ``index`` is applied."""
+        """Queue reads to be served once ``index`` has been applied."""
         if pendings:
             self._waits.append(_Wait(index, pendings, needs_message=False))
 
     def wait_for_message(self, index: Index, pendings: list[Pending]) -> None:
-        """Make `reached` return ``pendings`` once the apply actor reports that ``index`` is applied."""
+        """Hold ``pendings`` until the apply actor reports that it has applied ``index``. See `reached`."""
         self._waits.append(_Wait(index, pendings, needs_message=True))
 
     def reached(self, index: Index) -> list[Pending]:
-        """Note that ``index`` is applied, and return the requests that waited for this notification."""
+        """Record that ``index`` has been applied, and return the requests that were waiting for this notification."""
         self._standing.note_applied(index)
         waiting, told = [], []
         for wait in self._waits:
@@ -195,19 +203,19 @@ class ReadServer:
         return asks
 
     def apply_restarted(self) -> None:
-        """Repeat the wait requests, which the new apply actor has not received."""
+        """Resend the wait requests, since the restarted apply actor has not received them."""
         self._asked_index = 0
         for wait in self._waits:
             wait.is_asked = False
 
     def waiting_for_apply(self) -> set[Pending]:
-        """Return the reads that have their index and are waiting for it to be applied."""
+        """Return the reads that have received a read index and are waiting for it to be applied."""
         return {pending for wait in self._waits for pending in wait.pendings}
 
     # --- reading ----------------------------------------------------------------------------------
 
     def serve(self, now: float, term: Term) -> None:
-        """Serve as many queued reads as one turn allows."""
+        """Serve queued reads until the work budget for this event loop iteration is used up."""
         if self._room_checks and self._backend is not None:
             self._check_room(self._backend, now)
         has_new_wait = any(not wait.is_asked and not wait.needs_message for wait in self._waits)
@@ -230,7 +238,8 @@ class ReadServer:
                 if self._is_forbidden():
                     return
             self._release(index)
-            # Reads in progress get half of the turn, so that they and new reads cannot starve each other.
+            # Give half of the budget to reads that are already in progress, so that old and new reads cannot starve
+            # each other.
             cost = self._step_answers(now, TURN_COST_MAX // 2)
             is_primary = self._gate.is_primary
             while self._ready and cost < TURN_COST_MAX:
@@ -258,7 +267,7 @@ class ReadServer:
         return not self._gate.is_clear and self._standing.obstacle(Need.READING) is not None
 
     def _release(self, consistent_index: Index) -> None:
-        """Resume the reads whose index the store already has."""
+        """Resume the reads whose read index has already been applied to the store."""
         waiting: list[_Wait] = []
         for wait in self._waits:
             if wait.index <= consistent_index and not wait.needs_message:
@@ -268,7 +277,7 @@ class ReadServer:
         self._waits = waiting
 
     def _start(self, pending: Pending, now: float) -> int:
-        """Answer a single-key read at once, or queue any other read. Return the cost."""
+        """Serve a single-key read immediately, or queue any other kind of read. Return the cost."""
         request = pending.request
         try:
             if self._is_guarded:
@@ -287,14 +296,14 @@ class ReadServer:
         return 1
 
     def _fail(self, pending: Pending, error: Exception, *, has_sent: bool = False) -> None:
-        """Fail a read with an error. A refusal that may be based on stale state is confirmed first."""
+        """Fail a read. If the error may be due to stale state, first catch up with the cluster and retry."""
         if not isinstance(error, ZetcdError):
             self._replies.fail(pending, self._defects.contain("a read", error))
         elif has_sent or not self._gate.defers(pending, error, self.add):
             self._replies.fail(pending, error)
 
     def _authorize(self, pending: Pending, now: float) -> None:
-        """Raise an error unless this turn's permissions allow the read."""
+        """Raise an error unless the current permissions allow the read."""
         if pending.credentials is INSIDE:
             return
         if pending.caller is None:
@@ -302,7 +311,7 @@ class ReadServer:
         self._guard.authorize_read(pending.caller, pending.request, self._turn.transaction)
 
     def _get(self, pending: Pending, request: RangeRequest) -> int:
-        """Answer a single-key read, which is by far the most common kind."""
+        """Serve a single-key read. This is by far the most common kind of read."""
         turn = self._turn
         response = execute_range(turn.view, request, raft_term=turn.term)
         value_bytes = len(response.kvs[0].value) if response.kvs else 0
@@ -348,7 +357,7 @@ class ReadServer:
             answer.auth_revision = self._guard.revision
             self._authorize(pending, now)
             if type(pending.request) in _LISTS:
-                # Restart the listing, because it is still filtered by the caller's old permissions.
+                # Restart the listing, because it was being filtered with the caller's old permissions.
                 answer.slices = None
         if not self._replies.can_take(pending, now):
             self._wait_for_client(answer, now)
@@ -356,7 +365,7 @@ class ReadServer:
         cost = 0
         if answer.part is None:
             request = pending.request
-            # A range in key order frees memory by sending its keys, instead of waiting.
+            # A range that is read in key order does not need to wait, because it can free memory by sending its keys.
             is_streamed = type(request) is RangeRequest and not needs_all_keys(request)
             if self._queue.lacks_room(answer) or (
                 not is_streamed and self._queue.must_wait(answer, self._replies.unsent_bytes())
@@ -381,11 +390,11 @@ class ReadServer:
             assert response is not None
             self._replies.answer(pending, response)
             return cost
-        # Only ranges come in parts.
+        # Only range responses are split into parts.
         answer.part = cast(RangeResponse | None, response)
         queue.hold(answer, held_bytes)
         if queue.is_over_limit(answer) and not answer.has_sent:
-            # The read restarts when there is room.
+            # The read will restart when enough memory is available.
             answer.slices = answer.part = None
             answer.starts_count -= 1
             queue.hold(answer, 0)
@@ -400,25 +409,25 @@ class ReadServer:
                 self._wait_for_client(answer, now)
                 return
             answer.part, answer.has_sent = None, True
-            # Once sending has begun, the response may take as long as its client keeps reading.
+            # Once sending has begun, the request does not time out as long as the client keeps reading.
             pending.deadline = max(pending.deadline, now + self._stall_seconds)
         if pending.is_open:
             self._queue.add(answer)
 
     def _extend(self, pending: Pending, now: float) -> None:
-        """Extend the deadline of a read that is making progress, for as long as its client waits."""
+        """Extend the deadline of a read that is making progress, up to the client's own deadline."""
         deadline = min(now + self._stall_seconds, pending.client_deadline or float("inf"))
         pending.deadline = max(pending.deadline, deadline)
 
     def _wait_for_client(self, answer: RunningRead, now: float) -> None:
-        """Retry a read later. It does not time out while its client is reading other responses."""
+        """Schedule a read to be retried. It will not time out as long as the client is consuming other responses."""
         taken_bytes = self._replies.taken_bytes(answer.pending)
         if taken_bytes != answer.taken_bytes:
             answer.taken_bytes = taken_bytes
             answer.pending.deadline = max(answer.pending.deadline, now + self._stall_seconds)
         self._queue.add_later(answer, now)
 
-    # --- the kinds of answer ----------------------------------------------------------------------
+    # --- request types ----------------------------------------------------------------------------
 
     def _slices_of(self, pending: Pending) -> Slices:
         request, turn = pending.request, self._turn
@@ -452,7 +461,7 @@ class ReadServer:
         return records.answer_about_users(turn, cast(user_answers.Question, request))
 
     def _key_check(self, caller: Caller | None) -> records.KeyCheck | None:
-        """Return a check that rejects keys which the caller may not read, or None if all are readable."""
+        """Return a function that rejects keys the caller may not read, or None if the caller may read all keys."""
         if caller is None or not self._is_guarded:
             return None
         try:
@@ -488,7 +497,7 @@ class ReadServer:
             self._turn.times.note(self.current_revision(), second, has_leader=has_leader)
 
     def moment_at(self, second: int) -> Moment | None:
-        """Return bounds on the store's revision at this Unix time, in seconds."""
+        """Return lower and upper bounds for the store's revision at the given Unix time, in seconds."""
         return self._turn.times.at(second)
 
     def applied_index(self) -> Index:
@@ -496,14 +505,14 @@ class ReadServer:
         return self.store_state().consistent_index
 
     def store_state(self) -> StoreState:
-        """Return the store's state, or that of an empty store if there is none yet."""
+        """Return the store's state, or an empty state if there is no store yet."""
         if self._backend is None:
             return StoreState()
         with self._backend.read() as transaction:
             return load_state(transaction)
 
     def wake_at(self) -> float:
-        """Return when `serve` is next due, or infinity if only new input can give it work."""
+        """Return when `serve` should next be called, or infinity if there is nothing to do until new input arrives."""
         if self._backend is None:
             return float("inf")
         if self._probes or self._room_checks:

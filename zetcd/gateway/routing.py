@@ -1,4 +1,4 @@
-"""Validates each request, and routes it to the component that serves it, such as the log, the store or the lessor."""
+"""Validates requests and routes each one to the right component, such as the log, the store or the lessor."""
 
 from __future__ import annotations
 
@@ -51,7 +51,7 @@ from zetcd.messages.limits import BudgetLimitSetRequest, ExtendedLimitSetRequest
 from zetcd.messages.standby import SwitchRequest
 from zetcd.messages.top import TopRequest
 
-#: Size of the key that signs tokens.
+#: Size of the token signing key.
 _TOKEN_KEY_BYTES: Final = 32
 #: The largest lease id. As in etcd, server-generated ids are positive 63-bit integers.
 LEASE_ID_MAX: Final = 2**63 - 1
@@ -68,18 +68,17 @@ def _mix(value: int) -> int:
 class LeaseIDs:
     """Generates lease ids for grants that do not specify one.
 
-    An id is ``mix(mix(member id xor start id) xor (incarnation << 32 | counter))`` without its top bit.
-    The mix is a permutation, so within one start of a member two ids can only collide in the bit that is
-    cut off. Between members, and between starts, ids are as unlikely to collide as random ones (a
-    million leases: about 1 in 10^7). Should it happen, the grant fails with "lease already exists" and
-    nothing else. Without the random start id, a member that has lost its counter of incarnations would
-    choose its old ids again.
+    Each id is ``mix(mix(member id xor start id) xor (incarnation << 32 | counter))`` with the top bit cleared. The mix
+    function is a permutation, so two ids from the same run of a member can only collide if they differed in just that
+    bit. Across members and restarts, collisions are as unlikely as with random ids (about 1 in 10^7 for a million
+    leases). The only effect of a collision is that the grant fails with "lease already exists". The random start id
+    prevents a member that has lost its incarnation counter from reusing its old ids.
     """
 
     __slots__ = ("_member", "_next")
 
     def __init__(self, node_id: NodeID, start_id: int, incarnation: int) -> None:
-        """Start counting for one incarnation of a gateway; ``start_id`` is `Config.start_id`."""
+        """Initialize the generator for one gateway incarnation. ``start_id`` is `Config.start_id`."""
         self._member = _mix((node_id ^ start_id) & _MASK_64)
         self._next = incarnation << 32
 
@@ -93,10 +92,10 @@ class LeaseIDs:
 
 
 class Routing:
-    """Routes each request to the handler for its type. A handler refuses a request by raising an error.
+    """Routes each request to the handler for its type. Handlers reject a request by raising an error.
 
-    `Gate` calls a handler again after a refusal that may be based on stale state, so any change that a handler
-    makes to its request must be idempotent.
+    If a rejection may be based on stale state, `Gate` calls the handler again. Any changes that a handler makes to the
+    request must therefore be idempotent.
     """
 
     def __init__(self, options: GatewayOptions, replies: Replies, to: Destinations) -> None:
@@ -109,7 +108,7 @@ class Routing:
         self.handlers = self._handlers_by_kind()
 
     def _handlers_by_kind(self) -> dict[type[Message], Callable[[Pending], None]]:
-        """Map each request type to its handler. Most types use the default handler of their route."""
+        """Map each request type to its handler. Most types use the default handler for their route."""
         routes: dict[Route, Callable[[Pending], None]] = {
             Route.LOG: self._mutate,
             Route.STORE: self._from_store,
@@ -184,7 +183,7 @@ class Routing:
     def _limit_set(self, pending: Pending) -> None:
         asked = cast(LimitSetRequest, pending.request)
         limit, members = asked.limit, self._to.members
-        # Log version 2 also counts a new limit's initial usage more accurately; see `Use.skips_compacted`.
+        # Log version 2 also measures the initial usage for a new limit more accurately. See `Use.skips_compacted`.
         is_upgraded = bool(members.members) and not members.outdated
         request: Message = asked
         if has_budget(limit):
@@ -218,24 +217,25 @@ class Routing:
             is_enabled = members.cluster_version.is_downgrade
             self._replies.answer(pending, DowngradeResponse(header, is_enabled))
         else:
-            refusal = NotCapable(
-                "according to this member's list of members, nothing has to change"
-            )
+            refusal = NotCapable("no change is needed according to the local member list")
             self._to.gate.repeat_confirmed(pending, refusal, self._downgrade)
 
     def _switch(self, pending: Pending) -> None:
         if self._to.members.cluster_version.log_version < LOG_VERSION_STANDBY:
             raise NotCapable(
-                "first upgrade all members, or cancel the downgrade: earlier versions have no cutover"
+                "older versions do not support cutover; upgrade all members or cancel the downgrade first"
             )
         self._propose(pending)
 
     def _fence(self, pending: Pending) -> None:
-        """Propose a fence. Any error that is not SAFE makes the client give up its fencing guarantee."""
+        """Propose a fence.
+
+        Any error that is not classified as SAFE causes the client to abandon its fencing guarantee.
+        """
         fence_of(cast(FenceRequest, pending.request))
         members = self._to.members
         if not members.versions:
-            raise Unhealthy("this member cannot propose a fence; ask another one")
+            raise Unhealthy("this member cannot propose a fence; try another member")
         checks.check_versions(pending.request, members)
         if members.write_refusal:
             raise CannotEncrypt(members.write_refusal)
@@ -275,13 +275,16 @@ class Routing:
 
     def _list_leases(self, pending: Pending) -> None:
         if self._to.awaits_leader:
-            # etcd answers this request without a quorum.
+            # etcd serves this request even without a quorum.
             self._current_if_possible(pending, self._from_store)
         else:
             self._linearizable(pending)
 
     def _current_if_possible(self, pending: Pending, step: Step) -> None:
-        """Continue once everything committed so far is applied, or with the local state if there is no quorum."""
+        """Run ``step`` once all currently committed entries are applied.
+
+        If there is no quorum, fall back to local state.
+        """
         deadline = pending.started + self._options.election_timeout_seconds
         gate = self._to.gate
         gate.confirm(
@@ -289,7 +292,7 @@ class Routing:
         )
 
     def _change_users(self, pending: Pending) -> None:
-        """Propose a change of users or roles, after filling in the fields that only the gateway may set."""
+        """Propose a user or role change, after filling in the fields that only the gateway is allowed to set."""
         checks.check_versions(pending.request, self._to.members)
         request = pending.request
         if type(request) is AuthEnableRequest:
@@ -315,7 +318,7 @@ class Routing:
             self.answer_members(pending)
 
     def answer_members(self, pending: Pending) -> None:
-        """Answer with the member table."""
+        """Respond with the current member list."""
         header = ResponseHeader(0, self._to.info.term)
         self._replies.answer(pending, MemberListResponse(header, self._to.members.members))
 

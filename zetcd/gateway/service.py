@@ -1,21 +1,21 @@
-"""The gateway's core, which processes requests independently of their protocol.
+"""The protocol-independent core of a gateway, which processes all requests.
 
-`Gate` lets a request pass if this member may answer it. `Routing` checks it, and it then takes the route that
-`zetcd.api.calls` names:
+`Gate` admits a request if this member is able to serve it. `Routing` then validates the request and sends it along the
+route specified in `zetcd.api.calls`:
 
-    mutation        → `ProposalQueue` → raft → log → apply → its result
-    read            → `ReadRounds` (unless serializable) → `ReadServer` → answered from the store
-    lease question  → `LeaderQuestions` → the leader's lessor
-    anything else   → answered here, perhaps after a question to another actor (`Maintenance`)
+    mutation        → `ProposalQueue` → raft → log → apply → result
+    read            → `ReadRounds` (unless serializable) → `ReadServer` → served from the store
+    lease query     → `LeaderQuestions` → the leader's lessor
+    anything else   → handled locally, possibly after querying another actor (`Maintenance`)
 
-While authentication is on, `Admission` lets a request proceed once its caller is identified.
+When authentication is enabled, `Admission` holds a request until its caller has been identified.
 
-Nothing here waits or has side effects. Messages to other actors are collected for `take_messages`, and responses go
-to the protocol's `Replies`. Messages from other actors are passed to `step`.
+Nothing in this module blocks or has side effects. Messages for other actors are queued until `take_messages` is called,
+and responses are passed to the protocol's `Replies`. Messages from other actors are handled by `step`.
 
 Invariants
-    - Every request that `submit` takes is answered: at the latest, by a timeout.
-    - A mutation whose outcome cannot be known is answered with an AMBIGUOUS error, never retried.
+    - Every request accepted by `submit` eventually gets a response, even if it is only a timeout error.
+    - A mutation with an unknown outcome fails with an AMBIGUOUS error and is never retried.
 """
 
 from __future__ import annotations
@@ -50,7 +50,7 @@ from zetcd.telemetry.metrics import sample
 
 
 class Service:
-    """Processes the requests of one gateway, as the module docstring describes."""
+    """Processes a gateway's requests. See the module docstring for an overview."""
 
     def __init__(
         self,
@@ -62,7 +62,7 @@ class Service:
         is_connected: IsConnected = is_never_open,
         traffic: Traffic | None = None,
     ) -> None:
-        """Start with no leader, members or store. See `ProposalQueue` for ``awaits_leader``."""
+        """Initialize with no leader, members or store. See `ProposalQueue` for ``awaits_leader``."""
         self._options = options
         self._replies = replies
         self.audit = options.audit
@@ -105,7 +105,7 @@ class Service:
         """Submit a decoded request. Its response is delivered through `Replies`.
 
         Raises:
-            ZetcdError: the request is refused, and has had no effect.
+            ZetcdError: the request was rejected and had no effect.
         """
         traffic = self.traffic
         traffic.left -= pending.body_bytes + CALL_BYTES
@@ -128,32 +128,32 @@ class Service:
         if not self.is_learner:
             return need
         if type(request) is FenceRequest:
-            # The usual error for a learner would make the client abandon its fencing guarantee.
-            raise Unhealthy("this member cannot propose a fence; ask another one")
+            # The error that learners normally return would make the client abandon its fencing guarantee.
+            raise Unhealthy("this member cannot propose a fence; try another member")
         is_narrowed = self._to.awaits_leader and need in (Need.STATUS, Need.LOCAL)
         return Need.CURRENT if is_narrowed and not is_served_by_etcd_learner(request) else need
 
     def _take(self, pending: Pending) -> None:
-        """Process a request that this member may answer, or raise the reason for its refusal."""
+        """Process a request that the gate has admitted. Raise an error if the request is rejected."""
         if self.audit is not None and self.audit.backlog.is_blocked:
             self.audit.admit(pending.request)
         if self.limits.is_active and not self.limits.admit(pending):
-            # The request is refused after a short delay.
+            # The request will be rejected after a short delay.
             return
         if self.identity.is_enabled and self.guard.must_ask(pending.request):
             self.admission.admit(pending)
         elif self.limits.is_active:
-            # If the step is repeated, the request must not count towards a limit again.
+            # If this step is retried, the request must not be counted against the limits a second time.
             self.gate.run(self._begin, pending)
         else:
             self._routing.handlers[type(pending.request)](pending)
 
     def _begin(self, pending: Pending) -> None:
-        """Route a request by its type, or raise the reason for its refusal."""
+        """Dispatch a request to the handler for its type. Raise an error if the request is rejected."""
         self._routing.handlers[type(pending.request)](pending)
 
     def submit_inside(self, pending: Pending) -> None:
-        """Submit the read of a health probe, which has already checked whether the member may serve."""
+        """Submit a read for a health probe. The probe has already checked that the member can serve requests."""
         pending.credentials = INSIDE
         if cast(RangeRequest, pending.request).serializable:
             self._to.reads.add_probe(pending)
@@ -161,17 +161,17 @@ class Service:
             self._to.rounds.add(pending)
         self._timeouts.note(pending)
 
-    # --- the node -------------------------------------------------------------------------------
+    # --- node events ----------------------------------------------------------------------------
 
     def step(self, message: Message, now: float) -> None:
-        """Handle one message from another actor. Watch events are handled by each protocol instead."""
+        """Handle a message from another actor. Watch events are handled separately by each protocol."""
         self.node.step(message, now)
 
     def not_sent(self, message: ToRaft | ToApply, now: float) -> None:
         self.node.not_sent(message, now)
 
     def set_backend(self, backend: Backend | None) -> None:
-        """Set the store to read from. While it is None, reads wait."""
+        """Set the store to read from. Reads are blocked while the store is None."""
         self._to.reads.set_backend(backend)
         self.gate.changed()
         self.node.was_unreadable = True
@@ -179,26 +179,26 @@ class Service:
         self.limits.set_backend(backend)
 
     def drain(self) -> None:
-        """Stop accepting requests. Those already accepted are still answered."""
+        """Stop accepting new requests. Requests that were already accepted are still processed."""
         self.standing.is_stopping = True
         self.gate.changed()
         self.stop_awaiting_leader()
 
     def stop_awaiting_leader(self) -> None:
-        """Stop writes from waiting for a leader, because the member is stopping."""
+        """Make writes stop waiting for a leader to be elected, because the member is shutting down."""
         self._to.proposals.drain()
 
     @property
     def is_draining(self) -> bool:
-        """Whether the member is stopping and accepts no new requests."""
+        """Whether the member is shutting down and no longer accepting requests."""
         return self.standing.is_stopping
 
     @property
     def is_backed_up(self) -> bool:
         """Whether the proposal queue is full enough that new large requests should be held back.
 
-        After a long time without a leader, this is false, so that a new request does not have to wait for all
-        earlier ones to time out.
+        This property becomes false once there has been no leader for a long time, so that a new request does not have
+        to wait for all the earlier ones to time out.
         """
         return self._to.proposals.is_backed_up and not self.leader_absence.has_lasted
 
@@ -210,7 +210,7 @@ class Service:
         return self._to.proposals.waiting_count + self._to.proposals.proposed_count
 
     def are_writes_stalled(self, now: float) -> bool:
-        """Return whether writes pile up because none completes, as when most members' disks stall."""
+        """Return whether writes are piling up without completing, as happens when most members' disks stall."""
         return self._to.proposals.is_stalled(now)
 
     @property
@@ -219,40 +219,40 @@ class Service:
 
     @property
     def has_leader(self) -> bool:
-        """Whether this member knows a leader."""
+        """Whether this member currently has a leader."""
         return bool(self._to.info.leader)
 
     @property
     def is_learner(self) -> bool:
-        """Whether this member has no vote."""
+        """Whether this member is a learner."""
         return self.standing.obstacle(Need.VOTE) is Obstacle.LEARNER
 
     @property
     def waits_for_apply(self) -> bool:
-        """Whether a known read index has not been applied yet."""
+        """Whether any read is waiting for its read index to be applied."""
         return bool(self._to.reads.waiting_for_apply())
 
     def reported_conflict(self, now: float) -> Counterpart | None:
-        """Return the conflict that a replicator of another cluster has reported lately."""
+        """Return the conflict recently reported by another cluster's replicator, if any."""
         return self._to.reads.roles.reported(now)
 
     def alarms(self) -> tuple[AlarmType, ...]:
-        """Return the active alarms. While the log is being replayed, return none, because they may be outdated."""
+        """Return the active alarms. No alarms are returned during log replay, because they could be out of date."""
         if not self.node.is_readable():
             return ()
         return tuple(each.alarm for each in self._to.reads.alarms())
 
     @property
     def has_fences(self) -> bool:
-        """Whether every member can execute fences."""
+        """Whether all members support fences."""
         return self._to.members.log_version >= LOG_VERSION_FENCES
 
     def begin_write_ids(self) -> None:
-        """Note that requests may have write ids from now on."""
+        """Record that requests may carry write ids from now on."""
         self._to.proposals.is_fencing = True
 
     def applied_index(self) -> int:
-        """Return the index of the last entry that is in the store."""
+        """Return the index of the last log entry applied to the store."""
         return self._to.reads.applied_index()
 
     def has_applied(self) -> bool:
@@ -269,10 +269,10 @@ class Service:
         """Return a response header with this member's current revision and term."""
         return self._to.header()
 
-    # --- once per turn --------------------------------------------------------------------------
+    # --- once per event loop iteration ----------------------------------------------------------
 
     def advance(self, now: float) -> None:
-        """Serve a bounded amount of reads, and collect the outgoing messages."""
+        """Serve a bounded batch of reads and collect the outgoing messages."""
         if now >= self._timeouts.due_at:
             self._timeouts.expire(now)
         if self.node.was_unreadable and self.node.is_readable():
@@ -285,7 +285,7 @@ class Service:
 
     @property
     def has_messages(self) -> bool:
-        """Whether `take_messages` would return something."""
+        """Whether any messages are waiting to be collected by `take_messages`."""
         return bool(self._to.to_raft or self._to.to_apply)
 
     def take_messages(self) -> tuple[list[ToRaft], list[ToApply]]:

@@ -1,4 +1,4 @@
-"""Times out expired requests, with the same errors that etcd would return."""
+"""Fails expired requests with the same timeout errors that etcd would return."""
 
 from __future__ import annotations
 
@@ -24,25 +24,25 @@ from zetcd.messages.base import Message
 from zetcd.messages.cluster import MemberAddRequest, MoveLeaderRequest
 from zetcd.messages.kv import CompactionRequest, TxnRequest
 
-#: The minimum interval between scans for timeouts, because each scan visits every waiting request.
+#: Minimum interval between timeout scans, since each scan visits every pending request.
 EXPIRY_GRAIN_SECONDS: Final = 0.02
-#: The deadline extension that a physical compaction gets each time it is found to be still running.
+#: How much to extend a physical compaction's deadline each time it expires while the compaction is still running.
 _COMPACTING_SECONDS: Final = 5.0
 
 _NEED_LESSOR: Final = kinds_with(Route.LESSOR)
-#: The requests that etcd does not send through the log.
+#: The request types that etcd serves without going through the Raft log.
 _NOT_PROPOSED: Final = kinds_with(Route.STORE, Route.MEMBER_TABLE, Route.MAINTENANCE)
 
 
 class Timeouts:
-    """The deadlines of the open requests of one gateway."""
+    """Enforces the deadlines of a gateway's open requests."""
 
     def __init__(self, replies: Replies, to: Destinations) -> None:
         self._replies = replies
         self._to = to
-        #: When `expire` is due.
+        #: When `expire` should next be called.
         self.due_at = float("inf")
-        #: When a known leader was last lost.
+        #: The last time this member lost its leader.
         self.leader_lost_at = float("-inf")
 
     def note(self, pending: Pending) -> None:
@@ -67,7 +67,7 @@ class Timeouts:
         self._to.top.forget_expired()
 
     def is_compacting(self, pending: Pending) -> bool:
-        """Return whether a request is a physical compaction that is still removing history, which may take minutes."""
+        """Return whether a request is a physical compaction that is still deleting history. This can take minutes."""
         if not (pending.is_proposed and is_physical_compaction(pending)):
             return False
         revision = cast(CompactionRequest, pending.request).revision
@@ -75,7 +75,7 @@ class Timeouts:
         return state.compact_finished_revision < revision <= state.compact_revision
 
     def _timeout_of(self, pending: Pending, waits_for_apply: bool) -> ZetcdError:
-        """Return etcd's timeout error for a request. The error is SAFE if the request was not proposed."""
+        """Return the etcd timeout error for a request. The error is marked SAFE if the request was never proposed."""
         error: ZetcdError = Timeout()
         kind = type(pending.request)
         if kind is MoveLeaderRequest:
@@ -99,7 +99,7 @@ class Timeouts:
 
 
 def _is_for_log(request: Message) -> bool:
-    """Whether etcd would propose this request, in which case it needs a leader from the start."""
+    """Whether etcd would send this request through the log, and would therefore require a leader up front."""
     if type(request) is TxnRequest:
         return not checks.is_read_only(request)
     return type(request) not in _NOT_PROPOSED

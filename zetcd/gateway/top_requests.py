@@ -1,4 +1,4 @@
-"""Serves ``top`` requests by combining the members' traffic from the supervisor with the limits from the store."""
+"""Serves ``top`` requests by combining per-member traffic data from the supervisor with the limits in the store."""
 
 from __future__ import annotations
 
@@ -14,7 +14,7 @@ from zetcd.messages.top import TopAnswer, TopQuery, TopResponse
 
 
 class TopRequests:
-    """The ``top`` requests that are waiting for the supervisor. They all share its next answer."""
+    """Tracks the ``top`` requests that are waiting for the supervisor. They are all served from its next reply."""
 
     def __init__(
         self, replies: Replies, admission: Admission, header: Callable[[], ResponseHeader]
@@ -30,7 +30,7 @@ class TopRequests:
         return TopQuery()
 
     def answered(self, answer: TopAnswer) -> None:
-        """Answer all waiting requests."""
+        """Respond to all waiting requests."""
         waiting, self._waiting = self._waiting, []
         if waiting:
             limits, has_users = self._admission.limits.stored, self._admission.identity.is_enabled

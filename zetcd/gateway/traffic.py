@@ -1,10 +1,10 @@
-"""Samples the calls and bytes of one gateway, for ``top``.
+"""Samples a gateway's call and byte counts for ``top``.
 
-Each call costs one subtraction from a countdown. The call that exhausts the countdown is sampled, and represents
-the calls that were skipped. The distances between samples are random, so no pattern of calls is missed. They are
-measured in bytes, so large requests and responses are sampled more often. Each period starts by sampling every
-call, and the distance then grows with the number of samples. This bounds the number of samples for any number of
-calls, clients and keys.
+The only per-call cost is a subtraction from a countdown. The call that exhausts the countdown is sampled and stands in
+for the calls that were skipped. Sampling intervals are randomized so that no call pattern is systematically missed.
+They are measured in bytes, so large requests and responses are sampled more often. At the start of each period every
+call is sampled, and the interval then grows as samples accumulate. This keeps the sample count bounded regardless of
+the number of calls, clients and keys.
 """
 
 from __future__ import annotations
@@ -27,51 +27,51 @@ from zetcd.messages.top import TopRequest, Usage, WriteSpan
 #: The fixed amount that each call subtracts from the sampling countdown, in addition to its size.
 CALL_BYTES: Final = 4096
 _PERIOD_SECONDS: Final = 10.0
-#: Sampling periods that began longer ago than this are dropped. The rest cover one minute on average.
+#: Sampling periods older than this are discarded. The remaining ones cover one minute on average.
 _KEPT_SECONDS: Final = 65.0
-#: The number of samples that a period takes before it moves on to the next of `_DISTANCES`.
+#: Number of samples to take before moving on to the next interval in `_DISTANCES`.
 _STEP_SAMPLES: Final = 48
-#: The successive mean distances between samples, in calls. At distance 0, every call is sampled.
+#: The sequence of mean sampling intervals, in calls. An interval of 0 means that every call is sampled.
 _DISTANCES: Final = (0, 8, 64, 256, 512)
-#: Once `_DISTANCES` is exhausted, the distance doubles after each run of this many samples.
+#: After the last value in `_DISTANCES`, the interval doubles each time this many samples have been taken.
 _DOUBLING_SAMPLES: Final = 128
 _KEY_OF: Final = {kind: CALLS[kind].key_of for kind in kinds_with(Counted.KEYS)}
 
 
 class Traffic:
-    """Samples one gateway's traffic over the last minute.
+    """Samples a gateway's traffic over the last minute.
 
     For speed, the hottest code paths decrement ``left`` directly instead of calling `sent`.
     """
 
     def __init__(self, clients: FailureLog) -> None:
-        """Start empty. ``clients`` looks up client addresses and the users of tokens."""
+        """Initialize with no samples. ``clients`` is used to look up client addresses and map tokens to users."""
         self._clients = clients
         self._random = random.Random(0)  # noqa: S311 - the order of calls is random enough
-        #: Bytes until the next sample.
+        #: Bytes remaining until the next sample.
         self.left = 0
         self._distance = 0
         self._samples_count = 0
-        #: New samples as (token, user, address, prefix, usage). If there is a token, its user is looked up later,
-        #: because a new token is verified only after its call is sampled.
+        #: New samples, as (token, user, address, prefix, usage) tuples. Tokens are resolved to users later, because a
+        #: new token is not verified until after its call has been sampled.
         self._fresh: list[tuple[str, str, str, bytes, Usage]] = []
-        #: The periods with their start times, newest last.
+        #: Sampling periods and their start times, oldest first.
         self.periods: deque[tuple[float, dict[Source, Usage]]] = deque()
-        #: Sampled writes with their address, prefix and bytes. They count unless the gateway refuses them.
+        #: Sampled writes, each with its address, prefix and size. Writes that the gateway rejects are not counted.
         self._fresh_writes: list[tuple[Pending, str, bytes, float]] = []
-        #: The writes of the current period.
+        #: Write totals for the current period.
         self._written: dict[Source, Usage] = {}
-        #: The writes of all earlier periods.
+        #: Write totals for all earlier periods.
         self._history = WriteHistory()
 
     def sent(self, pending: Pending, size: int) -> None:
-        """Count the bytes of a response."""
+        """Account for the bytes sent in a response."""
         self.left -= size
         if self.left < 0:
             self.sample_response(pending, size)
 
     def watch_asked(self, call: int, shown: Credentials, key: bytes) -> None:
-        """Count a request to create a watcher as one call."""
+        """Count a watch create request as one call."""
         self.left -= CALL_BYTES
         if self.left < 0:
             weight = self._weight(CALL_BYTES)
@@ -82,7 +82,7 @@ class Traffic:
         """Sample the call that exhausted the countdown."""
         size = pending.body_bytes
         weight = self._weight(size + CALL_BYTES)
-        # Skip ranges of size 0, which are the gateway's own second pass over a large range.
+        # Skip range requests of size 0. The gateway generates these itself for its second pass over a large range.
         if size or type(pending.request) not in (RangeRequest, TxnRequest):
             self._keep(pending, Usage(weight, weight * size, is_estimated=weight > 1))
         key = _put_key(pending.request)
@@ -117,7 +117,7 @@ class Traffic:
             self._fresh.append((shown.token, shown.common_name, address, prefix, usage))
 
     def _weight(self, size: int) -> float:
-        """Return how many calls of its size a sample represents, and start the next countdown."""
+        """Return the number of same-sized calls that a sample represents, and restart the countdown."""
         weight = -1 / math.expm1(-size / self._distance) if self._distance else 1.0
         self._samples_count += 1
         self._distance = _distance_after(self._samples_count) * CALL_BYTES
@@ -144,7 +144,7 @@ class Traffic:
             periods.popleft()
 
     def _file_writes(self, *, has_users: bool) -> None:
-        """Count the sampled writes that were proposed, and keep those that may yet be proposed."""
+        """Count the sampled writes that have been proposed, and retain those that may still be proposed."""
         sampled, self._fresh_writes = self._fresh_writes, []
         for pending, address, prefix, size in sampled:
             if pending.is_proposed:
@@ -154,7 +154,7 @@ class Traffic:
                 self._fresh_writes.append((pending, address, prefix, size))
 
     def writes(self, now: float) -> tuple[WriteSpan, ...]:
-        """Report the writes by source since the gateway started. Call `advance` first."""
+        """Return the write totals per source since the gateway started. Call `advance` first."""
         return self._history.report(self._written, now - self.periods[-1][0], now)
 
 

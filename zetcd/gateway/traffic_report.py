@@ -1,4 +1,4 @@
-"""Builds a gateway's traffic report for the supervisor from its samples and watchers, in short steps."""
+"""Incrementally builds a gateway's traffic report for the supervisor, based on its samples and watchers."""
 
 from __future__ import annotations
 
@@ -11,17 +11,17 @@ from zetcd.gateway.watches.session import WatchSession
 from zetcd.health.top.flows import Source, add, folded, prefix_of, summed
 from zetcd.messages.top import Flow, GatewayTraffic, Usage
 
-#: About this many watchers are sampled. If there are more, each sample represents several.
+#: Approximate number of watchers to sample. If there are more watchers than this, each sample represents several.
 WATCHERS_VISITED: Final = 1_000
-#: The work limit of one slice. Skipping a session costs 1, and visiting a watcher or a stream costs more.
+#: Work budget per slice. Skipping a session costs 1, while visiting a watcher or stream costs more.
 _SLICE_WORK: Final = 5_000
 _VISIT_WORK: Final = 20
-#: Traffic flows are merged during collection once there are more than this many.
+#: Maximum number of traffic flows to accumulate before they are merged.
 _FLOWS_MAX: Final = 1_000
 
 
 def report_of(gateway: Gateway, flows_max: int, now: float) -> Iterator[GatewayTraffic | None]:
-    """Build the traffic report. Yield None after each step, and finally yield the report."""
+    """Build the traffic report incrementally, yielding None after each step and the finished report at the end."""
     service, traffic = gateway.service, gateway.service.traffic
     traffic.advance(now, has_users=service.identity.is_enabled)
     seconds = now - traffic.periods[0][0]
@@ -38,7 +38,7 @@ def report_of(gateway: Gateway, flows_max: int, now: float) -> Iterator[GatewayT
         table = folded(table, _FLOWS_MAX)
         yield None
     table = folded(table, flows_max)
-    # A certificate may name a user that does not exist, and such a user can have no limit.
+    # A certificate can identify a user that does not exist, and limits cannot be set on such a user.
     names = {user for user, _, _ in table if user}
     unknown = {each for each in names if (service.identity.look_up(each) or (0, None))[1] is None}
     table = summed(
@@ -50,7 +50,7 @@ def report_of(gateway: Gateway, flows_max: int, now: float) -> Iterator[GatewayT
 
 
 def _watchers(gateway: Gateway) -> Iterator[list[tuple[Source, Usage]]]:
-    """Yield watchers in slices. Sessions with few watchers and no backlog are only sampled."""
+    """Yield watcher usage in batches, using sampling for the sessions that have few watchers and no backlog."""
     step = gateway.watches.watchers_count // WATCHERS_VISITED + 1
     found: list[tuple[Source, Usage]] = []
     work = passed = 0
@@ -73,7 +73,7 @@ def _watchers(gateway: Gateway) -> Iterator[list[tuple[Source, Usage]]]:
 def _of_session(
     gateway: Gateway, session: WatchSession, visited: int, stands_for: int
 ) -> list[tuple[Source, Usage]]:
-    """Sample a session's first watchers, and attribute the session's watcher count and backlog to them."""
+    """Sample the first few watchers in a session, and divide its watcher count and backlog among them."""
     streams = islice(session.streams.values(), WATCHERS_VISITED)
     watchers = list(islice(((s, w) for s in streams for w in s.watchers.values()), visited))
     address = gateway.service.traffic.address_of(session.call, session.credentials)

@@ -1,13 +1,14 @@
-"""Determines whether this gateway's clients can write, from the outcomes of their writes or else from a probe.
+"""Determines whether this gateway's clients can write, by monitoring their writes or by sending a probe.
 
-A probe is a batch without requests. It is encrypted, proposed, committed and answered like any other. It needs no user,
-makes no revision and no audit line, and every release executes it. The quota and the audit log are checked separately,
-which costs no entry and raises no alarm.
+A probe is an empty batch that is encrypted, proposed, committed and acknowledged like any other batch. It requires no
+user, creates no revision or audit log line, and is supported by every release. The quota and the audit log are checked
+separately, without adding a log entry or raising an alarm.
 
 Invariants
-    - A client's own errors do not count as evidence: a bad request, a missing permission, its limits, its short
-      deadline.
-    - Without a leader nothing is probed and nothing counts, because the verdict already reports that cause.
+    - Errors caused by the client do not count as write failures. These include invalid requests, missing permissions,
+      exceeded limits and short deadlines.
+    - While there is no leader, no probes are sent and failures are ignored, because the verdict already reports the
+      missing leader.
     - An idle gateway proposes one entry every `IDLE_SECONDS`.
 """
 
@@ -25,26 +26,26 @@ from zetcd.health.verdict.evidence import Cause
 from zetcd.messages.kv import DeleteRangeRequest, PutRequest, PutTTLRequest, TxnRequest
 from zetcd.messages.lease import LeaseGrantRequest, LeaseRevokeRequest
 
-#: A probe is proposed when no proposal has been answered for this long.
+#: A probe is sent if no proposal has completed for this long.
 IDLE_SECONDS: Final = 300.0
 #: A write problem is reported once it has lasted this long. This is also the minimum interval between probes.
 #: Timeouts of requests with a shorter client deadline are ignored.
 LASTING_SECONDS: Final = 2.0
-#: The pause between unanswered probes, as a fraction of the time for which proposals have gone unanswered.
+#: The delay between unanswered probes, as a fraction of how long proposals have gone unanswered.
 _PAUSE_SHARE: Final = 0.1
-#: The longest pause between unanswered probes.
+#: Maximum delay between unanswered probes.
 _PAUSE_SECONDS_MAX: Final = 60.0
-#: Writes count as failing after this many consecutive failures.
+#: Number of consecutive failures after which writes are considered to be failing.
 _FAILURES_MIN: Final = 3
 #: Failures that are further apart than this do not count as consecutive.
 _GAP_SECONDS_MAX: Final = 30.0
-#: For this long after a failed write, a successful probe does not clear the failure, because probes can succeed
-#: while real writes fail.
+#: How long a failed write takes precedence over successful probes. This is necessary because probes can succeed while
+#: real writes fail.
 _FAILURE_SECONDS: Final = 5.0
-#: Interval between checks that a required audit log can be opened.
+#: How often to check that the audit log can be opened, if the audit log is required.
 _AUDIT_SECONDS: Final = 5.0
-#: A cutover that has paused clients for this long counts as stuck. Normally, replicators lift the pause 3 s after a
-#: cutover dies.
+#: A cutover is considered stuck once it has paused clients for this long. Replicators normally unblock the clients 3 s
+#: after a cutover crashes.
 _HELD_SECONDS: Final = 8.0
 _NEVER: Final = float("inf")
 
@@ -62,7 +63,7 @@ _OWN_CODES: Final = (Code.CANCELED, Code.RESOURCE_EXHAUSTED, Code.FAILED_PRECOND
 
 
 class WriteCheck:
-    """Collects evidence of whether writes succeed at one gateway."""
+    """Tracks whether writes through a gateway are succeeding."""
 
     def __init__(self, options: GatewayOptions, to: Destinations) -> None:
         self._to = to
@@ -71,21 +72,21 @@ class WriteCheck:
         self._audit_at = 0.0
         #: The values of the proposal queue's counters at the last check.
         self._batches = self._results = self._written = 0
-        #: Only writes that began after this time, and in this term, count as evidence.
+        #: Only writes that started after this time, and in the current term, are taken into account.
         self._since = _NEVER
         self._term = 0
         self._answered_at = self._probed_at = 0.0
-        #: Start of the period in which proposals have waited and none was answered.
+        #: The start of the current period in which proposals have been pending and none has completed.
         self._waits_since = _NEVER
         #: The number of writes that have failed since the last success.
         self._failures = 0
-        #: The times of the first and the last of those failed writes.
+        #: The times of the first and the most recent write failure since the last success.
         self._first_failed_at = self._last_failed_at = 0.0
-        #: The error of the last failed write.
+        #: The error message of the most recent failed write.
         self._error = ""
-        #: When the checks first found the current, uninterrupted write problem.
+        #: The time at which the ongoing write problem was first detected.
         self._found_since = _NEVER
-        #: The cutover attempt that is pausing clients, and when a check first saw it.
+        #: The cutover attempt that is pausing clients, and the time at which it was first detected.
         self._held_attempt, self._held_since = 0, _NEVER
 
     def failed(self, pending: Pending, error: ZetcdError, now: float) -> None:
@@ -98,11 +99,11 @@ class WriteCheck:
         self._last_failed_at, self._error = now, error.text
 
     def check(self, now: float, listeners: str = "") -> tuple[Cause, str] | None:
-        """Send a probe if one is due. Return why clients cannot write, or None if they can.
+        """Send a probe if one is due, and return the reason why clients cannot write, or None if they can.
 
         Args:
-            now: monotonic seconds; the check runs about twice a second.
-            listeners: why no client can connect, or empty if clients can.
+            now: the monotonic time in seconds. The check runs about twice a second.
+            listeners: the reason why clients cannot connect, or an empty string if they can.
         """
         if self._audit is not None and now >= self._audit_at:
             self._audit_at = now + _AUDIT_SECONDS
@@ -143,7 +144,8 @@ class WriteCheck:
     def _forget(self, since: float, now: float) -> None:
         """Discard earlier failures after a leader change.
 
-        The new leader has just committed an entry, and older proposals may have been lost.
+        Earlier failures no longer apply, because the new leader has just committed an entry and older proposals may
+        have been lost.
         """
         self._since, self._term = since, self._to.info.term
         self._answered_at, self._waits_since, self._failures = now, _NEVER, 0
@@ -169,7 +171,7 @@ class WriteCheck:
             return Cause.HELD, ""
         if self._audit is not None and self._audit.backlog.is_blocked:
             return Cause.AUDIT, ""
-        # Check the quota only if the store is current, because a pending compaction may free space.
+        # Check the quota only if the store is up to date, because a pending compaction may free space.
         if self._to.gate.is_clear and (refusal := self._to.quota.refusal_of_any_put()):
             return Cause.QUOTA, refusal
         if self._are_writes_failing():
@@ -180,9 +182,9 @@ class WriteCheck:
 
 
 def _is_evidence(pending: Pending, error: ZetcdError) -> bool:
-    """Return whether an error shows that writes are failing.
+    """Return whether an error indicates that writes are failing.
 
-    Client errors do not count, nor do the causes that are checked separately.
+    Client errors are ignored, and so are failures whose causes are checked separately.
     """
     if error.is_deterministic or error.retry is RetryClass.NEVER or error.code in _OWN_CODES:
         return False

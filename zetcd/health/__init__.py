@@ -1,22 +1,23 @@
-"""The verdict on a cluster's health: whether writes work, how many members may fail, and what to do.
+"""Assesses cluster health: whether writes work, how many failures can be tolerated, and what action to take.
 
 How it works
-    Every member sends the others a report about itself twice a second; the leader's also says how far each
-    follower is. So any member can assess the cluster from memory, without a quorum. `assess` turns what one member
-    knows into a `Verdict`. ``zetcd status``, ``zetcdctl status``, ``/health/cluster`` and the metrics all show it.
+    Twice a second, every member sends a health report to the other members. The leader's report also includes each
+    follower's progress. Any member can therefore assess the cluster from in-memory data, without a quorum. `assess`
+    turns one member's view into a `Verdict`, which is exposed through ``zetcd status``, ``zetcdctl status``,
+    ``/health/cluster`` and the metrics.
 
 Invariants
     - The verdict states only what the assessing member knows. If that member has no leader, the verdict covers only
       writes through it, because the others may form a majority on the other side of a network partition.
-    - ``failures_tolerated`` is a lower bound. A member counts only if it answers, votes and keeps up.
-    - The advice never includes deleting data, or a membership change that would lose the quorum.
+    - ``failures_tolerated`` is a lower bound. A member is counted only if it is reachable, can vote and is keeping up.
+    - The verdict never recommends deleting data or making a membership change that would cause a loss of quorum.
 
 Structure
-    `verdict` assesses the cluster, and `quota` adds the findings about a store that is filling up. `overview` holds
-    the last hour for the console, and `top` shows which clients cause the load. Four rules are also used outside
-    the verdict: `serving` decides whether a member may answer a request, `aside` when a lagging member sends its
-    clients to the others, `replacement` how to replace a member, and `survivor` which member to recover a cluster
-    from.
+    `verdict` assesses the cluster, and `quota` adds findings about a store that is filling up. `overview` records the
+    last hour of activity for the console, and `top` shows which clients are generating load. Four modules are also used
+    outside the verdict: `serving` decides whether a member may serve a request, `aside` decides when a lagging member
+    redirects its clients, `replacement` plans the replacement of a member, and `survivor` selects the member to recover
+    a cluster from.
 
 Worked example
     >>> from zetcd.messages.cluster import Member
@@ -26,7 +27,7 @@ Worked example
     'Writes through node1 are stopped. It reaches 1 of 3 voting members; 2 are needed.'
 
 Limits
-    The verdict covers neither free disk space nor the network between a client and a member's listener.
+    The verdict does not cover free disk space or the network between a client and a member's listener.
 """
 
 from zetcd.health.verdict import Finding, MemberState, Severity, Status, Step, Verdict, Writes

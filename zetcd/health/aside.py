@@ -1,17 +1,20 @@
-"""Decides whether a member steps aside, which means that it sends its clients to the other members.
+"""Decides whether a member should step aside, that is, send its clients to the other members.
 
-The rule ignores why a member is in trouble. It notes an index that the cluster has reached, and measures how long this
-member takes to apply it. Load and long entries also take time, so only these kinds of delay count:
+The decision does not depend on the cause of a member's problem. The rule picks an index that the cluster has reached
+and measures how long this member takes to apply it. Heavy load and large entries also cause delays, so normally only
+the following counts:
 
-* the apply actor is idle and makes no progress, because it is blocked or receives no entries; * the member waits for
-its disk, even if it makes some progress; * any delay while the member catches up after a start or a stall.
+* Time during which the apply actor is idle and making no progress (because it is blocked or is not receiving entries),
+  or the member is waiting for its disk (even if it is making some progress).
+While the member is catching up after startup or a stall, every kind of delay counts.
 
-A nearly full backlog counts even before it causes a delay, so that calls in progress still succeed.
+A nearly full backlog is treated as a stall even before it causes a delay, so that in-flight calls can still succeed.
 
 Invariants
-    - A member steps aside only while another one is known to serve.
-    - The caller counts time in its own ticks, so a pause of the whole member does not count as a delay.
-    - Nothing here decides what a client may read: `zetcd.health.serving` does.
+    - A member steps aside only while another member is known to be serving clients.
+    - The caller measures time in its own ticks, so time during which the entire member is paused does not count as a
+      delay.
+    - This module does not control what a client may read. That is the responsibility of `zetcd.health.serving`.
 
     >>> rule = AsideRule(patience_seconds=1.0)
     >>> rule.advance(Progress(applied=7, committed=7, elsewhere=7), 0.1)
@@ -33,55 +36,58 @@ STALLED: Final = "its store does not keep up with the cluster"
 CATCHING_UP: Final = "it is catching up with the cluster"
 CONTRADICTED: Final = "its log contradicts the cluster's"
 
-#: Multiple of ``patience_seconds`` that catching up may take. This lag is detected without another member's report.
+#: The time allowed for catching up, as a multiple of ``patience_seconds``. This kind of lag can be detected without a
+#: report from another member.
 _CATCH_UP_FACTOR: Final = 1.5
-#: A member keeps up if it applies the cluster's entries within this fraction of ``patience_seconds``.
+#: A member is considered to be keeping up if it applies the cluster's entries within this fraction of
+#: ``patience_seconds``.
 _KEEPS_UP_SHARE: Final = 0.5
-#: A member that stalls again within this time must keep up for a while before it accepts clients again.
+#: A member that stalls twice within this interval must keep up for a probation period before it accepts clients again.
 _RELAPSE_SECONDS: Final = 30.0
-#: The limits of the probation period, which doubles with each repeated stall.
+#: Lower and upper bounds on the probation period, which doubles with each repeated stall.
 _PROBATION_SECONDS_MIN: Final = 2.0
 _PROBATION_SECONDS_MAX: Final = 16.0
 
 
 class Progress(NamedTuple):
-    """One observation of a member."""
+    """A member's progress at one point in time."""
 
     applied: Index
     committed: Index
-    #: The highest applied index among the other members that serve; None if no such member is known.
+    #: The highest applied index among the other members that are serving clients, or None if no such member is known.
     elsewhere: Index | None
     #: Whether the apply actor is running or waiting for a CPU.
     is_computing: bool = False
-    #: Whether the apply actor is waiting for a disk, or the log's disk is far behind.
+    #: Whether the apply actor is blocked on disk I/O, or log writes to disk have fallen far behind.
     waits_for_disk: bool = False
     is_contradicted: bool = False
-    #: Whether the leader will soon stop sending entries, because too many wait for this member's disk.
+    #: Whether the leader is about to stop sending entries because too many are waiting to be written to this member's
+    #: disk.
     is_backlog_nearly_full: bool = False
 
 
 def serves(report: MemberReport) -> bool:
-    """Return whether the voter that sent a report could take another member's clients."""
+    """Return whether the voter that sent this report could take over another member's clients."""
     return not report.is_lagging and ServingState.of_report(report).obstacle(Need.CURRENT) is None
 
 
 class AsideRule:
-    """Tracks how far one member lags, and decides whether it steps aside."""
+    """Tracks a member's lag and decides whether the member should step aside."""
 
     def __init__(self, patience_seconds: float) -> None:
-        """Start in the catching-up state. ``patience_seconds`` is the limit on the delay."""
+        """Start in the catching-up state. ``patience_seconds`` is the maximum tolerated delay."""
         self._patience_seconds = patience_seconds
-        #: Why this member is too far behind to serve; empty if it is not.
+        #: The reason why this member is too far behind to serve clients, or an empty string if it is keeping up.
         self.lag = ""
-        #: Why the member steps aside; empty if it keeps its clients.
+        #: The reason why the member has stepped aside, or an empty string if it has not.
         self.reason = ""
         self._now = 0.0
         self._is_catching_up = True
         self._applied: Index = 0
-        #: The index that the member must reach, and how long it has been waiting to be applied.
+        #: The index that the member must apply, and how long the member has been behind that index.
         self._target: Index = 0
         self.behind_seconds = 0.0
-        #: The parts of `behind_seconds` that the apply actor spent idle and waiting for the disk.
+        #: How much of `behind_seconds` the apply actor spent idle, and how much it spent waiting for the disk.
         self._idle_seconds = 0.0
         self._disk_seconds = 0.0
         self._late_at = 0.0
@@ -89,11 +95,11 @@ class AsideRule:
         self._probation_seconds = 0.0
 
     def apply_restarted(self) -> None:
-        """Record that the apply actor has restarted, and may have to rebuild its store."""
+        """Record that the apply actor has restarted and may have to rebuild its store."""
         self._is_catching_up = True
 
     def advance(self, progress: Progress, seconds: float) -> None:
-        """Take an observation that was made ``seconds`` after the previous one."""
+        """Process an observation made ``seconds`` after the previous one."""
         self._now += seconds
         if progress.applied >= self._target:
             self._take_next_target(progress)
@@ -111,8 +117,8 @@ class AsideRule:
         elif (
             self.reason or progress.is_backlog_nearly_full or progress.elsewhere > progress.applied
         ):
-            # Step aside only if another member is further ahead. Otherwise that member may have an unreported stall
-            # too.
+            # Step aside only if another member is further ahead. If none is, the others may also have stalled without
+            # reporting it yet.
             self.reason = self.lag
 
     def _take_next_target(self, progress: Progress) -> None:
@@ -128,7 +134,7 @@ class AsideRule:
         return self.behind_seconds >= _KEEPS_UP_SHARE * self._patience_seconds
 
     def _count_delay(self, progress: Progress, seconds: float) -> None:
-        # The member that reported the target may be gone.
+        # The member that reported the target index may no longer be available.
         self._target = min(self._target, max(progress.committed, progress.elsewhere or 0))
         self.behind_seconds += seconds
         if self._is_late():

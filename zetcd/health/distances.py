@@ -1,7 +1,8 @@
-"""Measures the round trip to each other member and the difference of their clocks, from their health reports.
+"""Uses health reports to measure the round-trip time and clock offset between this member and each peer.
 
-As in NTP, each report carries the sender's time. It also echoes each receiver's last timestamp, increased by the time
-since that timestamp arrived. Round trips use only monotonic clocks, and network delay is never mistaken for clock skew.
+As in NTP, each report includes the sender's current time. It also echoes the latest timestamp from each recipient, plus
+the time elapsed since that timestamp arrived. Round-trip times are measured using only monotonic clocks, and network
+delay is never mistaken for clock skew.
 """
 
 from __future__ import annotations
@@ -13,9 +14,9 @@ from typing import Final
 from zetcd.common.scalars import NodeID
 from zetcd.messages.health import Distance, ReportTimes
 
-#: The round trip is the shortest of this many samples, so that a busy moment does not count.
+#: The reported round-trip time is the minimum of this many samples, to filter out brief load spikes.
 _SAMPLES: Final = 8
-#: Reports that arrive closer together than this have waited in the same queue, and count as one sample.
+#: Reports that arrive less than this far apart were delayed in the same queue, so they count as a single sample.
 _SPACING_MS: Final = 250
 
 
@@ -31,20 +32,23 @@ class _Measured:
 
 
 class Distances:
-    """One member's measurements. ``now`` is monotonic, and ``wall`` is in seconds since 1970."""
+    """Tracks the round-trip time and clock offset of each peer.
+
+    In all methods, ``now`` is the monotonic time and ``wall`` is the Unix time in seconds.
+    """
 
     def __init__(self, node_id: NodeID) -> None:
         self._node_id = node_id
         self._members: dict[NodeID, _Measured] = {}
 
     def times(self, now: float, wall: float) -> ReportTimes:
-        """Return the timestamps to put in a report that is sent now."""
+        """Return the timestamps to include in an outgoing report."""
         now_ms = round(now * 1000)
         echoes = tuple((member, now_ms + each.shift_ms) for member, each in self._members.items())
         return ReportTimes(now_ms, round(wall * 1000), echoes)
 
     def received(self, sender: NodeID, times: ReportTimes, now: float, wall: float) -> None:
-        """Record the timestamps in another member's report."""
+        """Record the timestamps received in another member's report."""
         now_ms = round(now * 1000)
         member = self._members.setdefault(sender, _Measured())
         member.shift_ms = times.monotonic_ms - now_ms
@@ -55,16 +59,16 @@ class Distances:
         if not member.round_trips or now_ms >= member.sampled_ms + _SPACING_MS:
             member.round_trips.append(round_trip)
             member.sampled_ms = now_ms
-        # The report was in transit for an unknown part of the round trip.
+        # The report's one-way delay is unknown, but it cannot exceed the round-trip time.
         least = times.wall_ms - round(wall * 1000)
         member.clock_ahead_ms = max(least, min(0, least + round_trip))
 
     def keep(self, members: Container[NodeID]) -> None:
-        """Forget all members except the given ones."""
+        """Discard the measurements for all members except the given ones."""
         self._members = {key: each for key, each in self._members.items() if key in members}
 
     def measured(self) -> tuple[Distance, ...]:
-        """Return the results, for each member that has answered a report."""
+        """Return the measurements for each member that has responded to a report."""
         return tuple(
             Distance(
                 member,

@@ -1,16 +1,16 @@
-"""Keeps the recent values of a counter."""
+"""Tracks the recent values of a counter."""
 
 from __future__ import annotations
 
 from collections import deque
 from typing import Final
 
-#: Samples kept over one window.
+#: Number of samples retained per window.
 _SAMPLES: Final = 30
 
 
 class Recent:
-    """Samples of one counter over a window of time, in bounded memory.
+    """Samples a counter over a sliding time window, using a bounded amount of memory.
 
     >>> restarts = Recent(60)
     >>> for second, total in ((0, 2), (30, 5), (80, 6), (100, 6)):

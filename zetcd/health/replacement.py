@@ -1,4 +1,6 @@
-"""Determines the next step in replacing a member (remove, add a learner, wait, promote) from the cluster's state.
+"""Determines the next step in replacing a member, based on the cluster's state.
+
+The steps are to remove the old member, add a learner, wait for it to catch up, and promote it.
 
 No state is kept between steps, so an interrupted replacement can resume from any point. Once the old member is gone,
 its name and peer URLs are taken from the cluster's list of removed members.
@@ -17,7 +19,7 @@ from zetcd.messages.request_text import printable
 
 
 class Action(Enum):
-    """What is to be done next."""
+    """The next action to take in a member replacement."""
 
     REMOVE = "remove"
     ADD = "add"
@@ -35,31 +37,32 @@ class Order(NamedTuple):
     #: Peer URLs of the new member; empty to reuse those of the old one.
     peer_urls: tuple[str, ...] = ()
     even_if_running: bool = False
-    #: Prefix of each suggested command. It includes the user's flags, so that the command reaches the same cluster.
+    #: The prefix for suggested commands. It includes the user's flags, so that the commands connect to the same
+    #: cluster.
     program: str = "zetcdctl"
 
 
 class Move(NamedTuple):
-    """The next step."""
+    """The next step in a member replacement."""
 
     action: Action
     #: The affected member. For ADD and WAIT, it carries the name and peer URLs of the new member.
     member: Member = Member(0)
-    #: The reason for a refusal, or the condition that the step waits for.
+    #: The reason why the replacement was refused, or a description of what it is waiting for.
     text: str = ""
 
 
 def refusal_to_replace(old: MemberHealth, members: Sequence[MemberHealth]) -> str:
-    """Return why a voter cannot be replaced now; empty if it can."""
+    """Return the reason why a voter cannot be replaced right now, or an empty string if it can."""
     rest = [each for each in members if not each.is_learner and each.id != old.id]
     if not rest:
-        return f"{label(old)} is the only voting member: add and promote another one first"
+        return f"{label(old)} is the only voting member; add and promote another member first"
     counting, needed = sum(each.counts for each in rest), quorum_of(len(rest))
     if counting < needed:
         states = ", ".join(f"{label(each)} is {each.state}" for each in rest if not each.counts)
         return (
-            f"without {label(old)}, {counting} of {len(rest)} voting members would be ok, "
-            f"and a quorum needs {needed} ({states})"
+            f"without {label(old)}, only {counting} of {len(rest)} voting members would be ok, but a quorum "
+            f"requires {needed} ({states})"
         )
     learners = [each for each in members if each.is_learner]
     if learners:
@@ -72,20 +75,24 @@ def next_move(
 ) -> Move:
     """Determine the next step from one voter's verdict and member list."""
     if verdict.writes in (Writes.STOPPED, Writes.UNKNOWN):
-        return _refuse(f"the members cannot be changed without a quorum. {verdict.summary}")
+        return _refuse(f"cluster membership cannot be changed without a quorum. {verdict.summary}")
     current, former = matching(order.target, members), matching(order.target, removed)
     if len(current) > 1:
         ids = ", ".join(f"{each.id:x}" for each in current)
-        return _refuse(f"several members have this name: give one of the ids {ids}")
+        return _refuse(f"multiple members have this name; specify one of these ids instead: {ids}")
     if current and not current[0].name:
-        return _refuse(f"it has never started: {order.program} member remove {current[0].id:x}")
+        return _refuse(
+            f"the member has never started. To remove it, run: {order.program} member remove {current[0].id:x}"
+        )
     if not current and not former:
         names = printable(", ".join(sorted(each.name for each in members if each.name)))
         return _refuse(f"no member has this name or id; the members are {names}")
     if current and not current[0].is_learner:
         return _of_voter(order, current[0], verdict, members, was_replaced=bool(former))
     if not former:
-        return _refuse("it is a learner: use member remove and member add --learner")
+        return _refuse(
+            "the member is a learner; use member remove and member add --learner instead"
+        )
     return _after_removal(order, former, verdict, members)
 
 
@@ -94,7 +101,7 @@ def _refuse(text: str) -> Move:
 
 
 def matching(target: str, members: Sequence[Member]) -> list[Member]:
-    """Return the members that have ``target`` as their id, or else as their name."""
+    """Return the members whose id matches ``target`` or, if there are none, those whose name matches."""
     by_id = [each for each in members if f"{each.id:x}" == target.lower().lstrip("0")]
     return by_id or [each for each in members if target and each.name == target]
 
@@ -108,16 +115,18 @@ def _of_voter(
 ) -> Move:
     health = _health_of(old, verdict)
     if health is None or len(verdict.members) != len(members):
-        return _refuse("the members are being changed: try again")
+        return _refuse("a membership change is in progress; try again")
     if health.answers and not order.even_if_running:
         again = (
             f"{order.program} member replace {argument(health, verdict.members)} --even-if-running"
         )
         is_in_place = sorted(order.peer_urls or old.peer_urls) == sorted(old.peer_urls)
         if was_replaced and is_in_place and health.votes:
-            return Move(Action.DONE, old, f"To replace it once more: {again}")
+            return Move(Action.DONE, old, f"To replace it again, run: {again}")
         refusal = refusal_to_replace(health, verdict.members)
-        return _refuse(refusal or f"it is running. To replace it anyway: {again}")
+        return _refuse(
+            refusal or f"the member is still running. To replace it anyway, run: {again}"
+        )
     refusal = refusal_to_replace(health, verdict.members) or _taken(order.peer_urls, old, members)
     return _refuse(refusal) if refusal else Move(Action.REMOVE, old)
 
@@ -127,18 +136,18 @@ def _taken(urls: Sequence[str], old: Member, members: Sequence[Member]) -> str:
         for url in urls:
             if other.id != old.id and url in other.peer_urls:
                 who = printable(other.name) or f"{other.id:x}"
-                return f"{printable(url)} is a peer URL of {who}"
+                return f"the peer URL {printable(url)} is already used by {who}"
     return ""
 
 
 def _after_removal(
     order: Order, former: Sequence[Member], verdict: Verdict, members: Sequence[Member]
 ) -> Move:
-    """Find the successor of a removed member, or add one."""
+    """Return the next step after the old member is removed: continue with its successor, or add one."""
     name = former[0].name
     places = sorted({tuple(sorted(order.peer_urls or each.peer_urls)) for each in former})
     for each in members:
-        # A learner that has started may have another name, such as that of its machine.
+        # Once started, the learner may have a different name, such as its hostname.
         is_in_place = tuple(sorted(each.peer_urls)) in places
         if (name and each.name == name) or (each.is_learner and is_in_place):
             return successor_move(Member(each.id, each.name or name, each.peer_urls), verdict)
@@ -146,11 +155,13 @@ def _after_removal(
     if learner is not None:
         urls = printable(",".join(learner.peer_urls))
         return _refuse(
-            f"there is a learner at {urls}. If it is the new member, give --peer-urls={urls}; "
-            f"otherwise promote it, or: {order.program} member remove {learner.id:x}"
+            f"a learner already exists at {urls}. If it is the new member, specify --peer-urls={urls}; "
+            f"otherwise, promote it or remove it with: {order.program} member remove {learner.id:x}"
         )
     if len(places) > 1:
-        return _refuse("former members of this name had different peer URLs: give --peer-urls")
+        return _refuse(
+            "several former members had this name but different peer URLs; specify --peer-urls"
+        )
     urls_wanted = order.peer_urls or former[0].peer_urls
     refusal = _taken(urls_wanted, former[0], members)
     return _refuse(refusal) if refusal else Move(Action.ADD, Member(0, name, urls_wanted))
@@ -164,6 +175,6 @@ def successor_move(new: Member, verdict: Verdict) -> Move:
     if health is None or not health.answers:
         return Move(Action.WAIT, new, f"Waiting for {name} to start.")
     if health.state is not MemberState.OK:
-        left = f": {counted(health.lag, 'entry', 'entries')} to go" if health.lag else ""
+        left = f": {counted(health.lag, 'entry', 'entries')} remaining" if health.lag else ""
         return Move(Action.WAIT, new, f"{name} is catching up{left}.")
     return Move(Action.PROMOTE, new)

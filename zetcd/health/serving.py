@@ -1,13 +1,14 @@
-"""Decides whether this member may serve a request. It does no I/O.
+"""Decides whether this member may serve a request. This module performs no I/O.
 
-Gateways, snapshots, new watches, the probes and the verdict all call `ServingState.obstacle`. Each request has a
-`Need`, and each need lists the obstacles that block it. A member without a quorum still serves its local data; only
-requests that require a quorum wait for one.
+Gateways, snapshots, new watches, health probes and the verdict all call `ServingState.obstacle`. Each request is
+classified by a `Need`, which determines the obstacles that can block it. A member without a quorum still serves its
+local data, and only requests that require a quorum have to wait.
 
 Invariants
-    - No data comes from a store below `ServingState.needed_index`, and that index never falls. It is at least the
-      index of every read that was let through, so a read keeps its index until its last step.
-    - No data comes from a new log before its first catch-up.
+    - No data is served from a store that is behind `ServingState.needed_index`. That index never decreases and is at
+      least as high as the index of every accepted read, so every step of a read sees a store that has reached the
+      read's index.
+    - A member with a new log serves no data until it has caught up for the first time.
     - A member can always report its own status.
 
     >>> from zetcd.messages.node import LeaderInfo, Role
@@ -41,53 +42,54 @@ from zetcd.messages.health import MemberReport
 from zetcd.messages.node import LeaderInfo, Role
 from zetcd.messages.standby import Phase, StandbyRecord
 
-NO_VOTE: Final = "this member has a new log, and has no vote until a leader admits it"
+NO_VOTE: Final = "this member has a new log and cannot vote until a leader admits it"
 _NO_STORE: Final = -1
 
 
 class Obstacle(Enum):
-    """Why a member may not answer."""
+    """A reason why a member cannot serve a request."""
 
     STOPPING = 1
-    #: The member's log contradicts what the cluster has committed, or another log has replaced it.
+    #: The member's log conflicts with the cluster's committed entries, or has been superseded by another log.
     CONTRADICTED = 2
     #: The log is new and has never caught up with the cluster, or the raft actor has not reported its state yet.
     NOT_CAUGHT_UP = 3
-    #: The store is closed, or is replaying entries that the member had applied before.
+    #: The store is closed, or is replaying entries that the member had previously applied.
     BEHIND = 4
     LEARNER = 5
-    #: The log is new, and the leader has not admitted it.
+    #: The member has a new log and has not been admitted by the leader yet.
     NO_VOTE = 6
     NO_LEADER = 7
-    #: The cluster is in a cutover, after which it may be a primary or a standby.
+    #: A cutover is in progress, and the cluster may end up as either a primary or a standby.
     HELD = 8
     STANDBY = 9
-    #: The member is repairing a damaged file, and other members can answer.
+    #: The member is repairing a damaged file, and other members can serve the request instead.
     REPAIRING = 10
-    #: The member lags behind another member that serves (`zetcd.health.aside`).
+    #: The member is lagging behind another member that is serving clients (see `zetcd.health.aside`).
     ASIDE = 11
 
 
 class Need(Enum):
-    """What a request requires of the member that answers it."""
+    """The requirement that a member must meet in order to serve a request."""
 
-    #: The member's reports about itself: status, verdict and liveness.
+    #: Requests for the member's own status, verdict or liveness.
     STATUS = 1
     #: Writes and lease queries, which go through the log or the leader instead of this member's store.
     FORWARDING = 2
-    #: A request that the member's own store answers or authorizes, however stale that store is.
+    #: Requests that are served or authorized from the member's local store, no matter how stale it is.
     LOCAL = 3
-    #: Linearizable reads, watches and administration; as in etcd, a learner serves none.
+    #: Linearizable reads, watches and administrative requests. As in etcd, learners do not serve these.
     CURRENT = 4
-    #: Like CURRENT, for the calls that tools use to check a member's health.
+    #: Like CURRENT, but for the calls that tools use to check a member's health.
     CURRENT_AT_VOTER = 5
-    #: A step of a read that was already accepted. A stopping member still finishes such reads.
+    #: The continuation of a read that has already been accepted. A member completes such reads even while it is
+    #: shutting down.
     READING = 6
-    #: A probe that reads with a quorum, and does not wait for an election.
+    #: A probe that performs a quorum read without waiting for an election.
     QUORUM_NOW = 7
-    #: The member must count towards the quorum.
+    #: The member must count toward the quorum.
     VOTE = 8
-    #: The cluster must be a primary. This applies to linearizable key reads, and to changes of keys, leases or users.
+    #: The cluster must be a primary. This applies to linearizable key reads and to changes to keys, leases or users.
     PRIMARY = 9
     #: The member must be accepting clients. This applies to requests that can be redirected to another member.
     CLIENTS = 10
@@ -99,7 +101,7 @@ _OF_STORE: Final = (
     Obstacle.NOT_CAUGHT_UP,
     Obstacle.BEHIND,
 )
-#: The obstacles that block each need. The first one that applies is reported.
+#: Maps each `Need` to the obstacles that block it. The first applicable obstacle is reported.
 _OBSTACLES: Final[Mapping[Need, tuple[Obstacle, ...]]] = {
     Need.STATUS: (Obstacle.STOPPING,),
     Need.FORWARDING: (
@@ -126,18 +128,21 @@ _OBSTACLES: Final[Mapping[Need, tuple[Obstacle, ...]]] = {
 
 
 class ServingState:
-    """The local state from which a member decides whether it may serve."""
+    """The local state that determines whether a member may serve requests."""
 
     def __init__(self) -> None:
         self.info = LeaderInfo(0, 0, Role.FOLLOWER, serves_from=None)
         self.is_stopping = False
-        #: The part that the supervisor is repairing; empty if there is no repair.
+        #: The part of the member's data that the supervisor is repairing, or an empty string if no repair is in
+        #: progress.
         self.repaired_part = ""
-        #: Why the raft actor has made this member step aside; empty if it has not.
+        #: The raft actor's reason for making this member step aside, or an empty string if the member has not stepped
+        #: aside.
         self.aside_reason = ""
-        #: Whether the applied member table lists this member as a voter. The raft actor may learn of it later.
+        #: Whether the applied member table lists this member as a voter. The raft actor may not know this yet.
         self.is_listed_as_voter = False
-        #: Whether the member's log has ever caught up with the cluster, and `needed_index` reflects that.
+        #: True once the member's log has caught up with the cluster for the first time and `needed_index` has been
+        #: updated accordingly.
         self.has_caught_up = False
         #: The index that the store must reach before it may be read.
         self.needed_index: Index = 0
@@ -165,14 +170,14 @@ class ServingState:
         return standing
 
     def note_raft(self, info: LeaderInfo) -> None:
-        """Record raft's state. A restart of the raft actor does not undo earlier progress."""
+        """Record the raft actor's state. Earlier progress is preserved if the raft actor restarts."""
         self.info = info
         if info.serves_from is not None:
             self.has_caught_up = True
             self.needed_index = max(self.needed_index, info.serves_from)
 
     def note_store(self, index: Index | None) -> None:
-        """Record the index of the open store; None if no store is open."""
+        """Record the store's current index. Pass None if no store is open."""
         self.store_index = _NO_STORE if index is None else index
         self.needed_index = max(self.needed_index, self.store_index)
 
@@ -188,7 +193,7 @@ class ServingState:
             self.record, self.record_index = record, index
 
     def obstacle(self, need: Need) -> Obstacle | None:
-        """Return the obstacle that blocks a request with this need, or None if the member may serve it."""
+        """Return the obstacle that blocks requests with the given `Need`, or None if they can be served."""
         for each in _OBSTACLES[need]:
             if self._holds(each):
                 return each
@@ -220,27 +225,30 @@ class ServingState:
         missing = ", ".join(self.info.missing)
         return {
             Obstacle.STOPPING: "the member is stopping",
-            Obstacle.CONTRADICTED: f"this member serves no data: {self.info.contradiction}",
-            Obstacle.REPAIRING: f"this member is repairing its {self.repaired_part}; ask another one",
-            Obstacle.ASIDE: f"this member has stepped aside: {self.aside_reason}; ask another one",
+            Obstacle.CONTRADICTED: f"this member is not serving data: {self.info.contradiction}",
+            Obstacle.REPAIRING: f"this member is repairing its {self.repaired_part}; try another member",
+            Obstacle.ASIDE: f"this member has stepped aside: {self.aside_reason}; try another member",
             Obstacle.NOT_CAUGHT_UP: "this member has not caught up with its cluster yet",
             Obstacle.BEHIND: (
-                f"this member is replaying its log: it has applied {self.store_index} of {self.needed_index} entries"
+                f"this member is replaying its log and has applied {self.store_index} of {self.needed_index} entries"
             ),
             Obstacle.LEARNER: "not supported for learner",
             Obstacle.NO_VOTE: NO_VOTE,
-            Obstacle.NO_LEADER: NoLeader.text + (f" (waits for {missing})" if missing else ""),
+            Obstacle.NO_LEADER: NoLeader.text + (f" (waiting for {missing})" if missing else ""),
             Obstacle.HELD: HeldForCutover.text,
             Obstacle.STANDBY: IsStandby.text,
         }[obstacle]
 
     def why_aside(self) -> str:
-        """Return why clients are sent to other members, as precisely as it is known; empty if they are not."""
+        """Return the most specific known reason for sending clients to other members, or an empty string if none."""
         obstacle = self.obstacle(Need.CLIENTS)
         return "" if obstacle is None else self.explain(self.obstacle(Need.READING) or obstacle)
 
     def refusal(self, obstacle: Obstacle) -> ZetcdError:
-        """Return the error for an obstacle. Clients retry, unless the member is a learner or a standby."""
+        """Return the error to report for an obstacle.
+
+        Clients will retry the request unless the member is a learner or belongs to a standby.
+        """
         if obstacle in (Obstacle.HELD, Obstacle.STANDBY):
             return HeldForCutover() if obstacle is Obstacle.HELD else IsStandby()
         if obstacle is Obstacle.LEARNER:

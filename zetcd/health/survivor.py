@@ -1,10 +1,10 @@
-"""Chooses the member from which to recover a cluster that has lost its quorum. It does no I/O.
+"""Chooses the member from which to recover a cluster that has lost quorum. This module performs no I/O.
 
-A member holds *copies* of the state (stores and checkpoints) and *runs* of consecutive entries (its log, and the intact
-parts of damaged logs). `plan_recovery` finds the combination that reaches furthest, and `ranked` compares the members.
-Both use Raft's order of logs (§5.4.1): the later term wins, and then the higher index. However, part of a damaged log
-may have a later term and still lack committed entries, so having all entries that are known to be committed takes
-priority.
+A member has *copies* of the state (stores and checkpoints) and *runs* of consecutive entries (its log, and the intact
+parts of damaged logs). `plan_recovery` finds the combination that recovers the most recent state, and `ranked` compares
+the members. Both compare logs as Raft does (§5.4.1), first by term and then by index. However, part of a damaged log
+can have a later term and still be missing committed entries, so a candidate that contains every entry known to be
+committed always takes priority.
 """
 
 from __future__ import annotations
@@ -25,7 +25,7 @@ _Key = TypeVar("_Key")
 
 
 class Source(StrEnum):
-    """A kind of file that a recovery reads."""
+    """A type of file from which data can be recovered."""
 
     STORE = "store"
     CHECKPOINT = "checkpoint"
@@ -46,7 +46,7 @@ class StateCopy:
     index: Index
     term: Term
     source: Source
-    #: The location of the copy, which this module does not interpret.
+    #: The location of the copy. The value is opaque to this module.
     path: str = ""
 
 
@@ -54,17 +54,17 @@ class StateCopy:
 class LogRun:
     """A non-empty sequence of consecutive entries from one log."""
 
-    #: The first index of each term, and that term, in ascending order.
+    #: A (first index, term) pair for each term in the run, in ascending order.
     terms: tuple[tuple[Index, Term], ...]
     last_index: Index
-    #: Term of the entry before the first one; 0 if it is unknown, or if there is none.
+    #: The term of the entry that precedes the run, or 0 if the term is unknown or there is no such entry.
     previous_term: Term = 0
     #: The commit index that the log had recorded at the end of the run.
     committed: Index = 0
     source: Source = Source.LOG
 
     def continues(self, end: Recoverable) -> bool:
-        """Return whether the run provably has entries that follow ``end`` (Raft's log matching, §5.3)."""
+        """Return whether this run is guaranteed to continue from ``end``, by Raft's log matching property (§5.3)."""
         first_index, first_term = self.terms[0]
         if not first_index - 1 <= end.index < self.last_index:
             return False
@@ -79,16 +79,16 @@ class LogRun:
 
 @dataclass(frozen=True, slots=True)
 class Recovery:
-    """A store or checkpoint, and the runs of log entries to replay on it, in order."""
+    """A recovery plan: a store or checkpoint, and the runs of log entries to replay on top of it, in order."""
 
-    #: The copy to start from; None stands for the empty store.
+    #: The copy to start from, or None to start from an empty store.
     base: StateCopy | None
     runs: tuple[LogRun, ...]
     recoverable: Recoverable
 
     @property
     def is_regular(self) -> bool:
-        """Whether the recovery uses only files that the member also reads at a normal start."""
+        """Whether the recovery uses only files that the member would also read during a normal startup."""
         return all(each in _REGULAR for each in self.recoverable.sources)
 
 
@@ -103,9 +103,9 @@ def plan_recovery(
 
     Args:
         copies: the member's intact stores and checkpoints.
-        runs: the entries that it can read.
-        log_counts: whether its log is intact and entitles it to vote.
-        committed: the commit index of its log, which may hold no entries.
+        runs: the runs of log entries that the member can read.
+        log_counts: whether the member's log is intact and allows the member to vote.
+        committed: the commit index recorded in the member's log, even if the log has no entries.
     """
     found = [each for base in (*copies, None) for each in _recoveries(base, runs)]
     held = max(each.recoverable.committed for each in found)
@@ -118,7 +118,7 @@ def plan_recovery(
 
 
 def ranked(members: Mapping[_Key, Recoverable]) -> list[_Key]:
-    """Return the members that can recover anything, the best survivor first. Equal members keep their order."""
+    """Return the members that have recoverable data, from best to worst. Ties preserve the original order."""
     committed = max((each.committed for each in members.values()), default=0)
     return sorted(
         (key for key, each in members.items() if _has_data(each)),
@@ -128,7 +128,11 @@ def ranked(members: Mapping[_Key, Recoverable]) -> list[_Key]:
 
 
 def _has_data(end: Recoverable) -> bool:
-    """Ignore a log with only bootstrap entries, which a founding member rewrites after losing its disk."""
+    """Return whether a member has any data worth recovering.
+
+    A log that contains only bootstrap entries is ignored, because a founder recreates those entries after losing its
+    disk.
+    """
     return end.term > FOUNDING_TERM or (end.is_intact and end.index > 0)
 
 
@@ -137,13 +141,16 @@ def _reach(end: Recoverable, committed: Index) -> tuple[bool, Term, Index]:
 
 
 def _preference(recovery: Recovery) -> tuple[bool, bool, Index]:
-    """Prefer copies that no repair has set aside, then the regular log, and then the shortest replay."""
+    """Return a sort key for choosing between equally recent recovery plans.
+
+    The key prefers copies that were not set aside by a repair, then the regular log, and then the shortest replay.
+    """
     base = recovery.base
     return base is None or base.source in _REGULAR, recovery.is_regular, base.index if base else 0
 
 
 def _recoveries(base: StateCopy | None, runs: Sequence[LogRun]) -> list[Recovery]:
-    """Return the recovery from ``base`` alone, and one for each run that can be reached from it."""
+    """Return a recovery plan that uses only ``base``, plus one plan for each run that is reachable from it."""
     start = Recoverable()
     if base is not None:
         start = Recoverable(base.index, base.term, base.index, sources=(base.source.value,))

@@ -1,4 +1,4 @@
-"""Formats names, numbers and times for the sentences of a verdict."""
+"""Helpers that format names, numbers and times for use in health verdicts."""
 
 from __future__ import annotations
 
@@ -10,12 +10,12 @@ from typing import Final
 from zetcd.health.verdict import MemberHealth
 from zetcd.messages.request_text import printable
 
-#: The last second of the year 9999, which is a valid expiry date for a certificate.
+#: The last second of the year 9999. Certificates can legitimately use this as their expiry time.
 _TIME_MAX: Final = 253_402_300_799
 
 
 def label(member: MemberHealth) -> str:
-    """Return the name to use for a member in a sentence."""
+    """Return a member's display name, falling back to its id."""
     return printable(member.name) or member.id
 
 
@@ -34,12 +34,12 @@ def argument(member: MemberHealth, members: Sequence[MemberHealth]) -> str:
 
 
 def counted(number: int, one: str, several: str) -> str:
-    """Return a number followed by the singular or plural form of a phrase."""
+    """Format a count followed by the appropriate singular or plural phrase."""
     return f"{number:,} {one if number == 1 else several}"
 
 
 def timestamp(seconds: int) -> str:
-    """Format seconds since 1970 as an RFC 3339 timestamp."""
+    """Format a Unix time in seconds as an RFC 3339 timestamp."""
     moment = datetime.fromtimestamp(min(max(seconds, 0), _TIME_MAX), UTC)
     return moment.strftime("%Y-%m-%dT%H:%M:%SZ")
 
@@ -50,5 +50,5 @@ def milliseconds(number: float) -> str:
 
 
 def mebibytes(size: float) -> str:
-    """Return a number of bytes in MiB."""
+    """Format a byte count in MiB."""
     return f"{size / 2**20:,.1f} MiB"

@@ -1,16 +1,16 @@
-"""The messages of zetcd: everything that crosses a process boundary, and nothing else.
+"""Defines every message that zetcd sends between processes. Nothing else belongs in this package.
 
 How it works
     Each message is a frozen `msgspec` struct, encoded as a MessagePack array whose first element is the struct's
-    integer tag. A mailbox has one typed decoder for the union of what it may receive. Decoding also validates, so a
-    message that does not match its type raises `msgspec.ValidationError`.
+    integer tag. Each mailbox has a single decoder for the union of the message types that it accepts. Messages are
+    validated as they are decoded, so one that does not match its type raises `msgspec.ValidationError`.
 
-The map (sender → receiver: messages)
-    client  → gateway     frames of `client`: requests of `kv`, `lease`, `watch`, `cluster`
+Message routes (sender → receiver: messages)
+    client  → gateway     `client` frames carrying `kv`, `lease`, `watch` and `cluster` requests
     gateway → raft        Propose, ReadIndex, LeaderRequest, TransferLeader, RaftStatusRequest
     gateway → apply       ApplyWait
     gateway → watch       WatchForward, WatchSessionClosed
-    raft    → raft        the peer messages of `raft`; LeaderQuery, LeaderAnswer, PeerRejected
+    raft    → raft        the peer messages in `raft`; LeaderQuery, LeaderAnswer, PeerRejected
     snapshot → raft → raft → snapshot  HashQuery, HashAnswer, DigestResult, between members
     snapshot → raft → raft → apply  DigestQuery
     snapshot → raft       Propose
@@ -29,29 +29,30 @@ The map (sender → receiver: messages)
     supervisor → snapshot  AlarmRequest
     gateway ↔ supervisor  OverviewQuery; OverviewAnswer
     gateway ↔ supervisor  TopQuery, GatewayTraffic; TopAnswer, TrafficQuery
-    raft    → everybody   LeaderInfo
-    everybody → supervisor  DamageFound
+    raft    → all actors  LeaderInfo
+    any actor → supervisor  DamageFound
     supervisor → raft, gateway  Repairing
     raft    → snapshot    CheckpointWanted
-    everybody ↔ supervisor  ActorReport, Drained; Shutdown, ActorGone
+    any actor ↔ supervisor  ActorReport, Drained; Shutdown, ActorGone
 
-    `docs/internals/messages.md` gives each message's guarantees on order, durability and loss.
+    See `docs/internals/messages.md` for the ordering, durability and delivery guarantees of each message.
 
 Worked example
-    A put of "a" = "1" on the wire, after the 16-byte frame header:
+    A request to set the key "a" to "1" is encoded as follows, not counting the 16-byte frame header:
 
     >>> from zetcd.messages.codec import encode
     >>> from zetcd.messages.kv import PutRequest
     >>> encode(PutRequest(b"a", b"1")).hex(" ")
     '97 02 c4 01 61 c4 01 31 00 c2 c2 c2'
 
-    This is an array of seven elements: tag 2, then key, value, lease, prev_kv, ignore_value, ignore_lease.
+    The result is a seven-element array: the tag 2, followed by key, value, lease, prev_kv, ignore_value and
+    ignore_lease.
 
 Tags
-    1-63 requests of clients · 64-119 their responses · 120-129 session frames · 130-149 raft peers ·
-    150-169 storage · 170-255 within the node · 300-319 a standby · 320-399 within the node.
-    A tag is never reused; `codec.TAGS` is the registry.
+    Tags are allocated in ranges: 1-63 for client requests, 64-119 for their responses, 120-129 for session frames,
+    130-149 for Raft peer messages, 150-169 for storage, 300-319 for standby clusters, and 170-255 and 320-399 for
+    messages within a node. Tags are registered in `codec.TAGS` and are never reused.
 
 Limits
-    A message is always one uncompressed ZeroMQ frame, even if it holds large values.
+    A message is always sent as a single uncompressed ZeroMQ frame, even if it contains large values.
 """

@@ -1,4 +1,4 @@
-"""The message that tells the gateways to send their clients to other members (`zetcd.health.aside`)."""
+"""Defines the message that makes gateways send their clients to other members (`zetcd.health.aside`)."""
 
 from __future__ import annotations
 
@@ -6,7 +6,7 @@ from zetcd.messages.base import Message
 
 
 class StepAside(Message, frozen=True, tag=330):
-    """raft → gateways, when it changes: whether to send clients to the other members."""
+    """raft → gateways, on each change: indicates whether clients should be sent to other members."""
 
-    #: A human-readable reason why this member cannot serve clients, or empty if they may stay connected.
+    #: A human-readable explanation of why this member cannot serve clients, or empty if clients can remain connected.
     reason: str

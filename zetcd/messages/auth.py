@@ -1,6 +1,7 @@
-"""Defines etcd's Auth requests and responses, and the stored users, roles and permissions.
+"""Defines etcd's Auth requests and responses, and the storage format of users, roles and permissions.
 
-Fields marked *secret* hold passwords, their hashes, tokens or keys: `zetcd.messages.base` hides them.
+Fields marked *secret* contain passwords, password hashes, tokens or keys. Their values are redacted by
+`zetcd.messages.base`.
 """
 
 from __future__ import annotations
@@ -12,7 +13,7 @@ from zetcd.messages.kv import ResponseHeader
 
 
 class PermissionType(IntEnum):
-    """What a permission allows; WRITE does not include READ."""
+    """The kind of access that a permission grants. WRITE does not imply READ."""
 
     READ = 0
     WRITE = 1
@@ -20,7 +21,7 @@ class PermissionType(IntEnum):
 
 
 class Permission(Message, frozen=True):
-    """Allows reading or writing one key or a range, which is given as in a `RangeRequest`."""
+    """Grants read or write access to a key or range, specified in the same way as in a `RangeRequest`."""
 
     type: PermissionType
     key: bytes
@@ -28,75 +29,78 @@ class Permission(Message, frozen=True):
 
 
 class User(ConfidentialMessage, frozen=True):
-    """A user as it is stored."""
+    """The stored representation of a user."""
 
     name: str
-    #: Secret: the bcrypt hash. If it is empty, no password matches.
+    #: Secret: the bcrypt hash of the password. An empty hash does not match any password.
     password_hash: bytes = b""
-    #: The names of the user's roles, sorted.
+    #: The names of the user's roles, in sorted order.
     roles: tuple[str, ...] = ()
     #: Whether the user can log in only with a certificate.
     no_password: bool = False
-    #: The auth revision of the user's creation or last password change. Older credentials are invalid.
+    #: The auth revision at which the user was created or the password was last changed. Credentials issued before this
+    #: revision are invalid.
     since: int = 0
 
 
 class Role(Message, frozen=True):
-    """A role as it is stored."""
+    """The stored representation of a role."""
 
     name: str
-    #: The permissions, sorted by key, and then in the order in which they were granted.
+    #: The role's permissions, sorted by key. Permissions with the same key appear in the order in which they were
+    #: granted.
     permissions: tuple[Permission, ...] = ()
 
 
 class AuthState(ConfidentialMessage, frozen=True):
-    """The authentication state that is stored in addition to users and roles."""
+    """The cluster-wide authentication state, stored alongside the users and roles."""
 
     is_enabled: bool = False
-    #: The auth revision. Each successful change raises it, but does not raise the store's revision.
+    #: The auth revision, which is incremented by every successful auth change. Auth changes do not affect the store's
+    #: revision.
     revision: int = 1
-    #: Secret: the key that signs tokens. It is empty while authentication is off.
+    #: Secret: the token signing key. It is empty while authentication is disabled.
     token_key: bytes = b""
 
 
 class Caller(Message, frozen=True):
-    """The user who makes a request, as identified by the gateway that received it."""
+    """The user making a request, as identified by the gateway that received the request."""
 
-    #: The user's name; empty if nobody has logged in.
+    #: The user's name, or empty if the client has not logged in.
     user: str = ""
     #: The auth revision at which the token was issued or the certificate was verified.
     auth_revision: int = 0
 
 
 class AuthEnableRequest(ConfidentialMessage, frozen=True, tag=36):
-    """Turns authentication on; needs a user ``root`` with the role ``root``."""
+    """Enables authentication. The ``root`` user must exist and have the ``root`` role."""
 
-    #: Secret: the key that signs tokens. The gateway sets it, and ignores any value from the client.
+    #: Secret: the token signing key. The gateway fills in this field and ignores any value sent by the client.
     token_key: bytes = b""
 
 
 class AuthEnableResponse(Message, frozen=True, tag=100):
-    """Answers `AuthEnableRequest`."""
+    """The response to `AuthEnableRequest`."""
 
     header: ResponseHeader
 
 
 class AuthDisableRequest(Message, frozen=True, tag=37):
-    """Turns authentication off, and invalidates all tokens."""
+    """Disables authentication and invalidates all tokens."""
 
 
 class AuthDisableResponse(Message, frozen=True, tag=101):
-    """Answers `AuthDisableRequest`."""
+    """The response to `AuthDisableRequest`."""
 
     header: ResponseHeader
 
 
 class AuthStatusRequest(Message, frozen=True, tag=38):
-    """Asks whether authentication is on. This request does not go through the log."""
+    """Checks whether authentication is enabled. This request does not go through the Raft log."""
 
 
 class AuthStatusResponse(Message, frozen=True, tag=102):
-    """Answers `AuthStatusRequest`."""
+    """The response to `AuthStatusRequest`."""
 
     header: ResponseHeader
     is_enabled: bool = False
@@ -104,7 +108,7 @@ class AuthStatusResponse(Message, frozen=True, tag=102):
 
 
 class AuthenticateRequest(ConfidentialMessage, frozen=True, tag=39):
-    """Logs a user in. This request does not go through the log."""
+    """Authenticates a user. This request does not go through the Raft log."""
 
     name: str
     #: Secret: the user's password.
@@ -112,10 +116,10 @@ class AuthenticateRequest(ConfidentialMessage, frozen=True, tag=39):
 
 
 class AuthenticateResponse(ConfidentialMessage, frozen=True, tag=103):
-    """Answers `AuthenticateRequest`."""
+    """The response to `AuthenticateRequest`."""
 
     header: ResponseHeader
-    #: Secret: the token to send with each later request.
+    #: Secret: the token to send with all subsequent requests.
     token: str = ""
 
 
@@ -126,39 +130,39 @@ class UserAddRequest(ConfidentialMessage, frozen=True, tag=48):
     #: Secret: the password. It is replaced by its hash before the request is proposed.
     password: str = ""
     no_password: bool = False
-    #: Secret: the password's hash. The gateway sets it, and ignores any value from the client.
+    #: Secret: the password hash. The gateway fills in this field and ignores any value sent by the client.
     password_hash: bytes = b""
 
 
 class UserAddResponse(Message, frozen=True, tag=112):
-    """Answers `UserAddRequest`."""
+    """The response to `UserAddRequest`."""
 
     header: ResponseHeader
 
 
 class UserGetRequest(Message, frozen=True, tag=49):
-    """Asks for the roles of a user. This request does not go through the log."""
+    """Gets a user's roles. This request does not go through the Raft log."""
 
     name: str
 
 
 class UserGetResponse(Message, frozen=True, tag=113):
-    """Answers `UserGetRequest`."""
+    """The response to `UserGetRequest`."""
 
     header: ResponseHeader
-    #: The names of the user's roles, sorted.
+    #: The names of the user's roles, in sorted order.
     roles: tuple[str, ...] = ()
 
 
 class UserListRequest(Message, frozen=True, tag=50):
-    """Asks for the names of all users. This request does not go through the log."""
+    """Lists the names of all users. This request does not go through the Raft log."""
 
 
 class UserListResponse(Message, frozen=True, tag=114):
-    """Answers `UserListRequest`."""
+    """The response to `UserListRequest`."""
 
     header: ResponseHeader
-    #: The names of all users, sorted.
+    #: The names of all users, in sorted order.
     users: tuple[str, ...] = ()
 
 
@@ -169,13 +173,13 @@ class UserDeleteRequest(Message, frozen=True, tag=51):
 
 
 class UserDeleteResponse(Message, frozen=True, tag=115):
-    """Answers `UserDeleteRequest`."""
+    """The response to `UserDeleteRequest`."""
 
     header: ResponseHeader
 
 
 class UserChangePasswordRequest(ConfidentialMessage, frozen=True, tag=52):
-    """Changes a user's password, and invalidates the user's earlier tokens."""
+    """Changes a user's password and invalidates all tokens previously issued to that user."""
 
     name: str
     #: Secret: the new password. It is replaced by its hash before the request is proposed.
@@ -185,7 +189,7 @@ class UserChangePasswordRequest(ConfidentialMessage, frozen=True, tag=52):
 
 
 class UserChangePasswordResponse(Message, frozen=True, tag=116):
-    """Answers `UserChangePasswordRequest`."""
+    """The response to `UserChangePasswordRequest`."""
 
     header: ResponseHeader
 
@@ -198,7 +202,7 @@ class UserGrantRoleRequest(Message, frozen=True, tag=53):
 
 
 class UserGrantRoleResponse(Message, frozen=True, tag=117):
-    """Answers `UserGrantRoleRequest`."""
+    """The response to `UserGrantRoleRequest`."""
 
     header: ResponseHeader
 
@@ -211,7 +215,7 @@ class UserRevokeRoleRequest(Message, frozen=True, tag=54):
 
 
 class UserRevokeRoleResponse(Message, frozen=True, tag=118):
-    """Answers `UserRevokeRoleRequest`."""
+    """The response to `UserRevokeRoleRequest`."""
 
     header: ResponseHeader
 
@@ -223,64 +227,64 @@ class RoleAddRequest(Message, frozen=True, tag=25):
 
 
 class RoleAddResponse(Message, frozen=True, tag=89):
-    """Answers `RoleAddRequest`."""
+    """The response to `RoleAddRequest`."""
 
     header: ResponseHeader
 
 
 class RoleGetRequest(Message, frozen=True, tag=26):
-    """Asks for the permissions of a role. This request does not go through the log."""
+    """Gets a role's permissions. This request does not go through the Raft log."""
 
     role: str
 
 
 class RoleGetResponse(Message, frozen=True, tag=90):
-    """Answers `RoleGetRequest`."""
+    """The response to `RoleGetRequest`."""
 
     header: ResponseHeader
     permissions: tuple[Permission, ...] = ()
 
 
 class RoleListRequest(Message, frozen=True, tag=27):
-    """Asks for the names of all roles. This request does not go through the log."""
+    """Lists the names of all roles. This request does not go through the Raft log."""
 
 
 class RoleListResponse(Message, frozen=True, tag=91):
-    """Answers `RoleListRequest`."""
+    """The response to `RoleListRequest`."""
 
     header: ResponseHeader
-    #: The names of all roles, sorted.
+    #: The names of all roles, in sorted order.
     roles: tuple[str, ...] = ()
 
 
 class RoleDeleteRequest(Message, frozen=True, tag=28):
-    """Deletes a role, and revokes it from every user."""
+    """Deletes a role and revokes it from all users."""
 
     role: str
 
 
 class RoleDeleteResponse(Message, frozen=True, tag=92):
-    """Answers `RoleDeleteRequest`."""
+    """The response to `RoleDeleteRequest`."""
 
     header: ResponseHeader
 
 
 class RoleGrantPermissionRequest(Message, frozen=True, tag=29):
-    """Grants a permission to a role, replacing any permission for the same range."""
+    """Grants a permission to a role, replacing any existing permission for the same range."""
 
     name: str
-    #: The permission to grant. As in etcd, a request without one is refused.
+    #: The permission to grant. As in etcd, the request is rejected if this field is missing.
     permission: Permission | None = None
 
 
 class RoleGrantPermissionResponse(Message, frozen=True, tag=93):
-    """Answers `RoleGrantPermissionRequest`."""
+    """The response to `RoleGrantPermissionRequest`."""
 
     header: ResponseHeader
 
 
 class RoleRevokePermissionRequest(Message, frozen=True, tag=55):
-    """Revokes a role's permission for exactly this range."""
+    """Revokes a permission from a role. The key range must match the permission's range exactly."""
 
     role: str
     key: bytes
@@ -288,12 +292,12 @@ class RoleRevokePermissionRequest(Message, frozen=True, tag=55):
 
 
 class RoleRevokePermissionResponse(Message, frozen=True, tag=119):
-    """Answers `RoleRevokePermissionRequest`."""
+    """The response to `RoleRevokePermissionRequest`."""
 
     header: ResponseHeader
 
 
-#: Auth requests that go through the log.
+#: Auth requests that are replicated through the Raft log.
 AuthChange = (
     AuthEnableRequest
     | AuthDisableRequest
@@ -308,7 +312,7 @@ AuthChange = (
     | RoleRevokePermissionRequest
 )
 
-#: Auth requests that the serving member answers from its own store.
+#: Auth requests that a member serves from its local store.
 AuthQuestion = (
     AuthStatusRequest
     | AuthenticateRequest
@@ -318,7 +322,7 @@ AuthQuestion = (
     | RoleListRequest
 )
 
-#: The response types, in the order of `AuthChange` and then `AuthQuestion`.
+#: The response types, listed in the same order as the requests in `AuthChange` and `AuthQuestion`.
 AuthResponse = (
     AuthEnableResponse
     | AuthDisableResponse

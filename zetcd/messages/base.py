@@ -1,10 +1,10 @@
-"""The base classes of all messages. This module must not depend on any particular message.
+"""Base classes for all messages. This module must not depend on any specific message type.
 
-A message is a frozen ``msgspec`` struct encoded as a MessagePack array ``[tag, field, field, ...]``.
-Decoding *is* validation: a decoder is built for one union of structs and refuses everything else.
+A message is a frozen ``msgspec`` struct encoded as a MessagePack array ``[tag, field, field, ...]``. No separate
+validation step is needed, because each decoder is built for a specific union of structs and rejects anything else.
 
-As in protobuf, a tag is never reused, and new fields are appended with a default. An old decoder therefore skips
-unknown fields, and a new decoder fills in missing ones.
+As in protobuf, tags are never reused, and new fields are added at the end with a default value. This allows older
+decoders to skip unknown fields and newer decoders to fill in missing ones.
 """
 
 from __future__ import annotations
@@ -13,24 +13,27 @@ from typing import Final
 
 import msgspec
 
-#: The names of fields that hold passwords, password hashes, tokens or keys. Their values must never be shown.
+#: The names of fields that contain passwords, password hashes, tokens or keys. Their values must never be displayed.
 SECRET_FIELDS: Final = frozenset(
     {"fence_secret", "password", "password_hash", "token", "token_key", "user_records"}
 )
-#: The text that is shown in place of a secret.
+#: The placeholder displayed instead of a secret value.
 HIDDEN: Final = "<hidden>"
 
 
 class Message(msgspec.Struct, frozen=True, array_like=True, gc=False):
-    """Base of everything that crosses a process boundary.
+    """Base class for all messages sent between processes.
 
-    ``gc=False`` is sound because messages hold only scalars, bytes, tuples and other messages:
-    they cannot form reference cycles.
+    Setting ``gc=False`` is safe because messages contain only scalars, bytes, tuples and other messages, and therefore
+    cannot form reference cycles.
     """
 
 
 class ConfidentialMessage(Message, frozen=True):
-    """Base of messages that have `SECRET_FIELDS`. Their repr hides those fields, for example in tracebacks."""
+    """Base class for messages that contain `SECRET_FIELDS`.
+
+    Secret fields are redacted from the repr so that they do not appear in tracebacks and similar output.
+    """
 
     def __repr__(self) -> str:
         shown = (

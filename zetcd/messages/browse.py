@@ -1,6 +1,7 @@
-"""The console's requests for a cluster overview, and for paged lists of keys, changes, leases and sizes.
+"""Console requests for the cluster overview and for paginated lists of keys, changes, leases and sizes.
 
-None of them goes through the log. The etcd API serves them too; see `protocol/zetcdpb.proto`.
+These requests do not go through the Raft log. They are also available through the etcd API; see
+`protocol/zetcdpb.proto`.
 """
 
 from __future__ import annotations
@@ -11,99 +12,103 @@ from zetcd.messages.kv import ResponseHeader
 
 
 class OverviewRequest(Message, frozen=True, tag=60):
-    """Asks for the health verdict, all members' processes and the last hour's charts. It needs no leader."""
+    """Gets the health verdict, each member's processes, and chart data for the past hour.
 
-    #: Return only chart points after this time, in seconds since 1970.
+    This request does not require a leader.
+    """
+
+    #: Only chart points later than this Unix time, in seconds, are returned.
     since: int = 0
 
 
 class OverviewResponse(Message, frozen=True, tag=85):
-    """Answers `OverviewRequest`."""
+    """The response to `OverviewRequest`."""
 
     header: ResponseHeader
-    #: A `zetcd.health.overview.Overview`, as JSON.
+    #: A JSON-encoded `zetcd.health.overview.Overview`.
     overview: str
 
 
 class ChildrenRequest(Message, frozen=True, tag=61):
-    """Lists one level of the keys below a prefix, omitting keys that the caller may not read."""
+    """Lists the immediate children of a prefix, omitting keys that the caller is not allowed to read."""
 
     prefix: bytes = b""
-    #: Keys that contain the separator after the prefix are listed as one longer prefix. If empty, every key is listed.
+    #: Keys that contain this separator after the prefix are grouped under a longer prefix. If the separator is empty,
+    #: every key is listed individually.
     separator: bytes = b""
-    #: List only keys in which these bytes directly follow the prefix.
+    #: Restricts the listing to keys that have these bytes immediately after the prefix.
     beginning: bytes = b""
-    #: The ``next`` field of the previous page.
+    #: The position to resume from, taken from the ``next`` field of the previous page.
     start: bytes = b""
-    #: The page size; 0 means 100.
+    #: The page size, or 0 for the default of 100.
     limit: int = 0
-    #: The revision to read; 0 means the current one.
+    #: The revision to read at, or 0 for the current revision.
     revision: Revision = 0
     serializable: bool = False
 
 
 class Child(Message, frozen=True):
-    """A key, or a prefix that ends with the separator."""
+    """An entry in a key listing: either a key or a prefix that ends with the separator."""
 
     key: bytes
-    #: The number of keys with this prefix; 0 if this child is a key.
+    #: The number of keys under this prefix, or 0 if this entry is a single key.
     count: int = 0
-    #: Whether counting stopped early, so there may be more.
+    #: Whether counting stopped early, in which case there may be more keys than reported.
     is_partial: bool = False
 
 
 class ChildrenResponse(Message, frozen=True, tag=86):
-    """Answers `ChildrenRequest`."""
+    """The response to `ChildrenRequest`."""
 
     header: ResponseHeader
     children: tuple[Child, ...] = ()
-    #: Where the next page starts, or empty if this is the last one. A page that is not the last may be empty.
+    #: The start of the next page, or empty on the last page. A page can be empty even if more pages follow.
     next: bytes = b""
 
 
 class HistoryRequest(Message, frozen=True, tag=62):
-    """Asks for the changes of one key, the newest first."""
+    """Lists the changes made to a key, newest first."""
 
     key: bytes
-    #: Return only changes before this revision, or all changes if it is 0.
+    #: Only changes before this revision are returned. Use 0 to return all changes.
     before: Revision = 0
-    #: The page size; 0 means 100.
+    #: The page size, or 0 for the default of 100.
     limit: int = 0
     serializable: bool = False
 
 
 class KeyChange(Message, frozen=True):
-    """A put or a deletion of a key, without the value."""
+    """Describes a single put or delete of a key. The value is not included."""
 
     revision: Revision
-    #: The key's version, which is 1 if the put created the key, and 0 for a deletion.
+    #: The key's version after the change. It is 1 if the key was created and 0 if it was deleted.
     version: int = 0
     value_bytes: int = 0
     lease: LeaseID = 0
-    #: The earliest time at which this member may have applied the change, in seconds since 1970, or 0 if unknown.
+    #: A lower bound on when this member applied the change, as a Unix time in seconds, or 0 if unknown.
     earliest: int = 0
-    #: The latest time at which this member may have applied the change, or 0 if unknown.
+    #: An upper bound on when this member applied the change, or 0 if unknown.
     latest: int = 0
 
 
 class HistoryResponse(Message, frozen=True, tag=87):
-    """Answers `HistoryRequest`."""
+    """The response to `HistoryRequest`."""
 
     header: ResponseHeader
     changes: tuple[KeyChange, ...] = ()
-    #: Whether older changes follow.
+    #: Whether there are older changes beyond this page.
     more: bool = False
-    #: The compact revision. Of the changes up to this revision, only the newest remains, and its value must be read at
-    #: this revision.
+    #: The revision at which the store was last compacted. Only the most recent change at or before this revision is
+    #: retained. To get the value of that change, read the key at this revision.
     compact_revision: Revision = 0
 
 
 class LeasePageRequest(Message, frozen=True, tag=63):
-    """Lists leases in the order of their ids, each with the first few of its keys that the caller may read."""
+    """Lists leases in id order, each with the first few attached keys that the caller is allowed to read."""
 
     #: The lease id at which the page starts. Negative ids sort after positive ones.
     start: LeaseID = 0
-    #: The page size; 0 means 100.
+    #: The page size, or 0 for the default of 100.
     limit: int = 0
     #: The number of keys to list for each lease.
     keys: int = 0
@@ -111,118 +116,124 @@ class LeasePageRequest(Message, frozen=True, tag=63):
 
 
 class ListedLease(Message, frozen=True):
-    """A lease and its first keys."""
+    """A lease and the first few keys attached to it."""
 
     id: LeaseID
     granted_ttl: int = 0
-    #: The number of attached keys that the caller may read.
+    #: The number of attached keys that the caller is allowed to read.
     count: int = 0
-    #: Whether counting stopped early, so there may be more.
+    #: Whether counting stopped early, in which case there may be more keys than reported.
     is_partial: bool = False
     keys: tuple[bytes, ...] = ()
 
 
 class LeasePageResponse(Message, frozen=True, tag=88):
-    """Answers `LeasePageRequest`."""
+    """The response to `LeasePageRequest`."""
 
     header: ResponseHeader
     leases: tuple[ListedLease, ...] = ()
-    #: Where the next page starts, or 0 if this is the last one. A page that is not the last may be empty.
+    #: The lease id at which the next page starts, or 0 on the last page. A page can be empty even if more pages follow.
     next: LeaseID = 0
 
 
 class SizesRequest(Message, frozen=True, tag=57):
-    """Asks for the key count and size of each child of a prefix. Only keys that the caller may read are counted."""
+    """Gets the key count and size for each child of a prefix.
 
-    #: The prefix to examine; empty for all keys.
+    Only keys that the caller is allowed to read are counted.
+    """
+
+    #: The prefix to scan, or empty to scan all keys.
     prefix: bytes = b""
-    #: The separator, of at most 8 bytes. Keys that contain it after the prefix are grouped under a longer prefix.
-    #: If it is empty, each key is a child.
+    #: Keys that contain this separator after the prefix are grouped under a longer prefix. The separator can be up to 8
+    #: bytes long. If it is empty, keys are not grouped.
     separator: bytes = b""
-    #: The ``next`` field of the previous page.
+    #: The position to resume from, taken from the ``next`` field of the previous page.
     start: bytes = b""
-    #: List only children whose live data and history together exceed this many bytes.
+    #: Restricts the listing to children whose total size, including both live data and history, exceeds this number of
+    #: bytes.
     larger_than: int = 0
     serializable: bool = False
 
 
 class ChildSize(Message, frozen=True):
-    """The size of one key, or of all keys with a prefix. Byte counts include keys and values."""
+    """The size of a single key or of all keys under a prefix. Byte counts include both keys and values."""
 
-    #: The key or the prefix. A name longer than 470 bytes is truncated and treated as a prefix.
+    #: The key or prefix. If it is longer than 470 bytes, it is truncated and treated as a prefix.
     key: bytes
-    #: Whether this child stands for all keys that begin with ``key``.
+    #: Whether this entry represents all keys that start with ``key``.
     is_prefix: bool = False
     #: The number of live keys.
     keys: int = 0
-    #: The total size of the newest revisions of the live keys.
+    #: The total size of the live keys, counting only the latest revision of each.
     live_bytes: int = 0
-    #: The number of earlier values and deletions that have not been compacted yet.
+    #: The number of old values and tombstones that have not been compacted yet.
     old_revisions: int = 0
-    #: The total size of the old revisions.
+    #: The total size of the old revisions that have not been compacted yet.
     history_bytes: int = 0
 
 
 class SizesResponse(Message, frozen=True, tag=79):
-    """Answers `SizesRequest`. Add up all pages to get the totals."""
+    """The response to `SizesRequest`. To get overall totals, sum the results from all pages."""
 
     header: ResponseHeader
-    #: The sum over all children of this page, whether listed or not.
+    #: The totals for all children covered by this page, including those that are not listed.
     total: ChildSize
-    #: The children in key order. The first and last are always listed, because they may continue on other pages.
+    #: The children, in key order. The first and last child are always included because their keys may span multiple
+    #: pages.
     children: tuple[ChildSize, ...] = ()
-    #: The number of children on this page, including unlisted ones.
+    #: The number of children covered by this page, including those that are not listed.
     child_count: int = 0
-    #: An opaque cursor for the next page; empty on the last page.
+    #: An opaque cursor for fetching the next page, or empty on the last page.
     next: bytes = b""
-    #: An estimate of the live keys on later pages.
+    #: The estimated number of live keys that remain to be scanned.
     keys_left: int = 0
 
 
 class SearchRequest(Message, frozen=True, tag=58):
-    """Searches for keys that contain a string, omitting keys that the caller may not read."""
+    """Searches for keys that contain a substring, omitting keys that the caller is not allowed to read."""
 
-    #: The prefix to examine; empty for all keys.
+    #: The prefix to search under, or empty to search all keys.
     prefix: bytes = b""
-    #: The text that a key must contain anywhere after the prefix; at most 1,024 bytes.
+    #: The substring to search for, up to 1,024 bytes long. It can appear anywhere in the key after the prefix.
     contains: bytes = b""
-    #: Whether to include deleted keys that no compaction has removed yet.
+    #: Whether to include deleted keys that have not been compacted yet.
     deleted: bool = False
-    #: The ``next`` field of the previous page.
+    #: The position to resume from, taken from the ``next`` field of the previous page.
     start: bytes = b""
-    #: The page size, at most 500; 0 means 100.
+    #: The page size, up to a maximum of 500. Use 0 for the default of 100.
     limit: int = 0
-    #: The revision to read. With 0, each key is read as it is when the search reaches it.
+    #: The revision to read at. If this is 0, the search sees the latest state of each key at the time the key is
+    #: scanned.
     revision: Revision = 0
     serializable: bool = False
 
 
 class FoundKey(Message, frozen=True):
-    """A key that a search has found."""
+    """A key that matched a search."""
 
-    #: The whole key.
+    #: The full key.
     key: bytes
-    #: The revision of the key's last change.
+    #: The revision at which the key was last changed.
     revision: Revision = 0
-    #: Whether the last change deleted the key.
+    #: Whether the key's most recent change was a deletion.
     is_deleted: bool = False
 
 
 class SearchResponse(Message, frozen=True, tag=80):
-    """Answers `SearchRequest`. A page that is not the last may be empty."""
+    """The response to `SearchRequest`. A page can be empty even if more pages follow."""
 
     header: ResponseHeader
     #: The matching keys, sorted by their first 470 bytes.
     keys: tuple[FoundKey, ...] = ()
-    #: The number of keys that were examined for this page.
+    #: The number of keys scanned to produce this page.
     searched: int = 0
-    #: An opaque cursor for the next page; empty on the last page.
+    #: An opaque cursor for fetching the next page, or empty on the last page.
     next: bytes = b""
-    #: An estimate of the live keys on later pages.
+    #: The estimated number of live keys that remain to be scanned.
     keys_left: int = 0
 
 
-#: Requests that read one page from the store.
+#: Requests that read one page of results from the store.
 PageRequest = ChildrenRequest | HistoryRequest | LeasePageRequest | SizesRequest | SearchRequest
 BrowseRequest = OverviewRequest | PageRequest
 BrowseResponse = (

@@ -1,6 +1,7 @@
-"""The frames of the native client protocol (`docs/protocol.md`).
+"""Defines the frame format of the native client protocol (`docs/protocol.md`).
 
-One ZeroMQ message (after the routing id) is one frame: a fixed 16-byte header and a MessagePack body.
+Apart from the routing id, each ZeroMQ message contains a single frame, which consists of a fixed 16-byte header and a
+MessagePack body.
 
     0       1       2       3       4               12              16
     +-------+-------+-------+-------+---------------+---------------+------
@@ -88,86 +89,95 @@ from zetcd.messages.watch import (
     WatchProgressRequest,
 )
 
-#: First byte of every frame: "Z".
+#: The first byte of every frame, an ASCII "Z".
 MAGIC: Final = 0x5A
-#: The major protocol version. It changes only when old and new versions cannot talk to each other.
+#: The major protocol version. It changes only when a new version cannot interoperate with older ones.
 MAJOR: Final = 1
 _HEADER: Final = struct.Struct(">BBBBQI")
-#: Size in bytes of the frame header.
+#: The size of the frame header, in bytes.
 HEADER_BYTES: Final = _HEADER.size
-#: The initial credit of a watch stream, in messages and in body bytes.
+#: A watch stream's initial flow-control credit, as a number of messages and a number of body bytes.
 WATCH_CREDIT_INITIAL: Final = (1024, 4 * 1024 * 1024)
-#: Advertised by a server that supports ``need_leader`` in `WatchCreateRequest`.
+#: The feature name that a server advertises if it supports ``need_leader`` in `WatchCreateRequest`.
 NEED_LEADER: Final = "need-leader"
-#: Advertised by a server that supports ``write_rate`` in `zetcd.messages.limits.Limit`.
+#: The feature name that a server advertises if it supports ``write_rate`` in `zetcd.messages.limits.Limit`.
 WRITE_RATE: Final = "write-rate"
-#: Advertised by a server that supports the limits ``request_keys``, ``response_bytes`` and ``connections``.
+#: The feature name that a server advertises if it supports the ``request_keys``, ``response_bytes`` and ``connections``
+#: limits.
 BUDGETS: Final = "budgets"
-#: Advertised if all members support `FenceRequest`. A client that requests this feature gets a ``fence_secret``.
+#: The feature name that a server advertises if all members support `FenceRequest`. Clients that request this feature
+#: receive a ``fence_secret``.
 FENCE: Final = "fence"
 
 
 class FrameType(IntEnum):
-    """The type of a frame, which determines its body and which side may send it."""
+    """The frame type, which determines the format of the body and which side may send the frame."""
 
-    #: client → server, first frame of a session; body `ClientHello`.
+    #: client → server: the first frame of a session. The body is a `ClientHello`.
     HELLO = 1
-    #: server → client; body `Welcome`.
+    #: server → client: accepts the session. The body is a `Welcome`.
     WELCOME = 2
-    #: client → server; body one of `UnaryRequest`.
+    #: client → server: a request. The body is one of the `UnaryRequest` types.
     REQ = 3
-    #: server → client, ends the request; body one of `UnaryResponse`.
+    #: server → client: the response that completes a request. The body is one of the `UnaryResponse` types.
     RES = 4
-    #: server → client, a part of a `RangeResponse`; more parts and one RES follow.
+    #: server → client: one part of a `RangeResponse`. It is followed by any remaining parts and a final RES frame.
     PARTIAL = 5
-    #: server → client, fails the request, or the session if the request id is 0; body `ErrorBody`.
+    #: server → client: reports that a request has failed, or that the whole session has failed if the request id is 0.
+    #: The body is an `ErrorBody`.
     ERR = 6
-    #: client → server: the client no longer wants the response; no body. A write that was proposed still takes effect.
+    #: client → server: indicates that the client no longer needs the response. A write that has already been proposed
+    #: still takes effect. This frame has no body.
     CANCEL = 7
-    #: Carries a `WatchRequest` from the client or a `WatchResponse` from the server. The request id is the stream id.
+    #: Carries a `WatchRequest` from the client or a `WatchResponse` from the server. The request id field identifies
+    #: the watch stream.
     WATCH = 8
-    #: client → server: body `WatchCredit`.
+    #: client → server: grants flow-control credit to a watch stream. The body is a `WatchCredit`.
     CREDIT = 9
-    #: Sent by either side after at most one ping interval of silence; no body.
+    #: A keepalive that either side sends so that it is never silent for longer than one ping interval. This frame has
+    #: no body.
     PING = 10
-    #: Answers PING, echoing its request id; no body.
+    #: The reply to a PING, with the same request id. This frame has no body.
     PONG = 11
-    #: Ends the session. The server sends it with the body `GoAway`, and the client sends it without a body.
+    #: Closes the session. The body is a `GoAway` when sent by the server, and is empty when sent by the client.
     GOAWAY = 12
-    #: server → client: reserved for "ask this member instead"; never sent by this version.
+    #: server → client: reserved for redirecting the client to another member. The current version never sends this
+    #: frame.
     REDIRECT = 13
 
 
 class FrameHeader(NamedTuple):
-    """The fixed part of a frame."""
+    """The fixed-size header at the start of every frame."""
 
     type: int
     flags: int
     request_id: int
-    #: Milliseconds the client is still willing to wait; 0 means the server's own limit.
+    #: How much longer the client is willing to wait, in milliseconds, or 0 to use the server's own timeout.
     deadline_ms: int
 
 
 def pack_frame(frame_type: int, request_id: int, body: bytes = b"", deadline_ms: int = 0) -> bytes:
-    """Return the bytes of one frame."""
+    """Serialize a frame to bytes."""
     return _HEADER.pack(MAGIC, MAJOR, frame_type, 0, request_id, deadline_ms) + body
 
 
 def unpack_header(frame: bytes | memoryview) -> FrameHeader:
-    """Return the header of ``frame``.
+    """Parse and return the header of ``frame``.
 
     Raises:
-        ValueError: the frame is too short, or its magic or major version is wrong.
+        ValueError: the frame is too short, or has the wrong magic byte or major version.
     """
     if len(frame) < HEADER_BYTES:
-        message = f"frame has {len(frame)} bytes, its header alone needs {HEADER_BYTES}"
+        message = f"frame is {len(frame)} bytes long, shorter than the {HEADER_BYTES}-byte header"
         raise ValueError(message)
     magic, major, frame_type, flags, request_id, deadline_ms = _HEADER.unpack_from(frame)
     if magic != MAGIC:
         message = f"frame starts with {magic:#04x}, expected {MAGIC:#04x}"
         raise ValueError(message)
     if major != MAJOR:
-        message = f"protocol major version {major} is not supported, this server speaks {MAJOR}"
+        message = (
+            f"protocol major version {major} is not supported; this server supports version {MAJOR}"
+        )
         raise ValueError(message)
     return FrameHeader(frame_type, flags, request_id, deadline_ms)
 
@@ -175,17 +185,17 @@ def unpack_header(frame: bytes | memoryview) -> FrameHeader:
 class ClientHello(ConfidentialMessage, frozen=True, tag=120):
     """Opens a session."""
 
-    #: Minor versions the client speaks, ascending.
+    #: The minor protocol versions that the client supports, in ascending order.
     minors: tuple[int, ...] = (0,)
     features: tuple[str, ...] = ()
-    #: Free text for logs, for example ``zetcdctl/0.1.0``.
+    #: A free-form client identifier used in logs, such as ``zetcdctl/0.1.0``.
     client: str = ""
-    #: Authentication token, or empty if there is none.
+    #: The authentication token, or empty if the client does not have one.
     token: str = ""
 
 
 class Welcome(ConfidentialMessage, frozen=True, tag=121):
-    """Accepts a session and states the limits that the client must respect."""
+    """Accepts a session and specifies the limits that the client must stay within."""
 
     minor: int
     features: tuple[str, ...]
@@ -198,33 +208,34 @@ class Welcome(ConfidentialMessage, frozen=True, tag=121):
     txn_ops_max: int
     requests_inflight_max: int
     ping_interval_ms: int
-    #: The idle time after which either side abandons the session.
+    #: How long the session can be idle before either side considers it dead.
     dead_after_ms: int
-    #: Identifies this session in a `FenceRequest`. It is empty if the session's writes cannot be fenced.
+    #: The secret that identifies this session in a `FenceRequest`, or empty if the session's writes cannot be fenced.
     fence_secret: bytes = b""
 
 
 class ErrorBody(Message, frozen=True, tag=122):
-    """Describes why a request failed. It is sent to clients, and also used between a node's actors."""
+    """Describes why a request failed. This message is sent to clients and is also used between actors."""
 
-    #: The error's permanent number from `zetcd.errors`, or 0 if it is not in the catalogue.
+    #: The stable error number defined in `zetcd.errors`, or 0 if the error is not listed there.
     number: int
-    #: gRPC status code.
+    #: The gRPC status code.
     code: int
-    #: etcd's exact text.
+    #: The error message, worded exactly as in etcd.
     text: str
-    #: `zetcd.errors.RetryClass`.
+    #: A `zetcd.errors.RetryClass` value that indicates whether the request can be retried.
     retry: int
     detail: str = ""
 
 
 class GoAway(Message, frozen=True, tag=123):
-    """Ends a session because the member is stopping, or because the client is silent or not reading."""
+    """Closes a session because the member is shutting down or the client has stopped sending or reading."""
 
     reason: str
-    #: Milliseconds the client should wait before it connects again, plus jitter.
+    #: How long the client should wait before reconnecting, in milliseconds. The client should add jitter to this delay.
     reconnect_after_ms: int = 0
-    #: Requests with this id or a higher one were not read, and never will be. It is 0 if not reported.
+    #: The server has not read, and will never read, any request whose id is greater than or equal to this value. A
+    #: value of 0 means that the server did not report an id.
     first_unread_id: int = 0
 
 

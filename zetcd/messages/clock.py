@@ -1,4 +1,4 @@
-"""The message with which a member's gateways learn the cluster's time."""
+"""Defines the message that gateways use to determine the cluster-wide time."""
 
 from __future__ import annotations
 
@@ -6,6 +6,6 @@ from zetcd.messages.base import Message
 
 
 class ClockOffset(Message, frozen=True, tag=365):
-    """raft → gateways: the offset from this machine's clock to the median of the members' clocks."""
+    """raft → gateways: reports the offset from this machine's clock to the median of all members' clocks."""
 
     seconds: int

@@ -1,4 +1,4 @@
-"""The cluster and maintenance API, and the stored record of a member."""
+"""Defines the cluster and maintenance API messages, and the storage format of members."""
 
 from __future__ import annotations
 
@@ -10,42 +10,42 @@ from zetcd.messages.kv import ResponseHeader
 
 
 class Member(Message, frozen=True):
-    """A cluster member, like etcd's Member. It is kept in the store, and carried in `ConfChange.context`."""
+    """A cluster member, equivalent to etcd's Member. It is saved in the store and sent in `ConfChange.context`."""
 
     id: NodeID
-    #: The member's name, which is empty until its first start.
+    #: The member's name, or empty if the member has never been started.
     name: str = ""
     peer_urls: tuple[str, ...] = ()
-    #: URLs of the etcd API.
+    #: The URLs on which the member serves the etcd API.
     client_urls: tuple[str, ...] = ()
     is_learner: bool = False
-    #: URLs of the native protocol.
+    #: The URLs on which the member serves the native protocol.
     native_urls: tuple[str, ...] = ()
 
 
 class MemberListRequest(Message, frozen=True, tag=30):
-    """Lists the members."""
+    """Lists the members of the cluster."""
 
     linearizable: bool = True
 
 
 class MemberListResponse(Message, frozen=True, tag=94):
-    """Answers `MemberListRequest`; sorted by id."""
+    """The response to `MemberListRequest`. Members are sorted by id."""
 
     header: ResponseHeader
     members: tuple[Member, ...] = ()
 
 
 class MemberAddRequest(Message, frozen=True, tag=40):
-    """Adds a member; it has no name until it has started."""
+    """Adds a member to the cluster. The new member is unnamed until it starts for the first time."""
 
-    #: The URLs at which other members will reach the new one. At least one is required.
+    #: The URLs that other members will use to connect to the new member. At least one is required.
     peer_urls: tuple[str, ...]
     is_learner: bool = False
 
 
 class MemberAddResponse(Message, frozen=True, tag=104):
-    """Answers `MemberAddRequest` once the change is applied here."""
+    """The response to `MemberAddRequest`, sent after the change has been applied on the serving member."""
 
     header: ResponseHeader
     #: The new member.
@@ -61,58 +61,58 @@ class MemberRemoveRequest(Message, frozen=True, tag=41):
 
 
 class MemberRemoveResponse(Message, frozen=True, tag=105):
-    """Answers `MemberRemoveRequest` once the change is applied here."""
+    """The response to `MemberRemoveRequest`, sent after the change has been applied on the serving member."""
 
     header: ResponseHeader
     members: tuple[Member, ...] = ()
 
 
 class MemberUpdateRequest(Message, frozen=True, tag=42):
-    """Changes the peer URLs of a member."""
+    """Updates a member's peer URLs."""
 
     id: NodeID
     peer_urls: tuple[str, ...]
 
 
 class MemberUpdateResponse(Message, frozen=True, tag=106):
-    """Answers `MemberUpdateRequest` once the change is applied here."""
+    """The response to `MemberUpdateRequest`, sent after the change has been applied on the serving member."""
 
     header: ResponseHeader
     members: tuple[Member, ...] = ()
 
 
 class MemberPromoteRequest(Message, frozen=True, tag=43):
-    """Promotes a learner that has caught up with the leader to a voter."""
+    """Promotes a learner to a voter. The learner must have caught up with the leader."""
 
     id: NodeID
 
 
 class MemberPromoteResponse(Message, frozen=True, tag=107):
-    """Answers `MemberPromoteRequest` once the change is applied here."""
+    """The response to `MemberPromoteRequest`, sent after the change has been applied on the serving member."""
 
     header: ResponseHeader
     members: tuple[Member, ...] = ()
 
 
 class StatusRequest(Message, frozen=True, tag=31):
-    """Asks the serving member for its own status; needs no leader."""
+    """Gets the status of the serving member. This request does not require a leader."""
 
 
 class StatusResponse(Message, frozen=True, tag=95):
-    """Answers `StatusRequest`; etcd reference Maintenance.Status."""
+    """The response to `StatusRequest`. See Maintenance.Status in the etcd API reference."""
 
     header: ResponseHeader
     version: str
-    #: Size in bytes of the LMDB file.
+    #: The size of the LMDB file, in bytes.
     db_size: int
     #: The leader's id, or 0 if no leader is known.
     leader: NodeID
-    #: Committed index.
+    #: The member's Raft commit index.
     raft_index: Index
     raft_term: Term
     raft_applied_index: Index
     errors: tuple[str, ...] = ()
-    #: Size in bytes of the LMDB pages that are in use.
+    #: The total size of the LMDB pages in use, in bytes.
     db_size_in_use: int = 0
     is_learner: bool = False
     storage_version: str = ""
@@ -120,27 +120,28 @@ class StatusResponse(Message, frozen=True, tag=95):
 
 
 class HealthRequest(Message, frozen=True, tag=17):
-    """Asks for the serving member's verdict on the cluster's health. It needs neither a leader nor a login."""
+    """Gets the serving member's cluster health verdict. This request does not require a leader or a login."""
 
 
 class HealthResponse(Message, frozen=True, tag=81):
-    """Answers `HealthRequest`."""
+    """The response to `HealthRequest`."""
 
     header: ResponseHeader
-    #: A `zetcd.health.Verdict`, as JSON.
+    #: A JSON-encoded `zetcd.health.Verdict`.
     verdict: str
-    #: The removed members, sorted by id. They are included only if the caller may list members.
+    #: The members that have been removed from the cluster, sorted by id. They are included only if the caller is
+    #: allowed to list members.
     removed: tuple[Member, ...] = ()
 
 
 class HashKVRequest(Message, frozen=True, tag=32):
-    """Asks for the hash of the key-value history up to a revision, where 0 means the current one."""
+    """Computes the hash of the key-value history up to the given revision. Use 0 for the current revision."""
 
     revision: Revision = 0
 
 
 class HashKVResponse(Message, frozen=True, tag=96):
-    """Answers `HashKVRequest`. All members return the same hash for the same ``hash_revision``."""
+    """The response to `HashKVRequest`. All members return the same hash for a given ``hash_revision``."""
 
     header: ResponseHeader
     hash: int
@@ -149,13 +150,13 @@ class HashKVResponse(Message, frozen=True, tag=96):
 
 
 class MoveLeaderRequest(Message, frozen=True, tag=33):
-    """Transfers leadership; only the leader accepts it."""
+    """Transfers leadership to another member. This request must be sent to the current leader."""
 
     target_id: NodeID
 
 
 class MoveLeaderResponse(Message, frozen=True, tag=97):
-    """Answers `MoveLeaderRequest` once the target has become the leader."""
+    """The response to `MoveLeaderRequest`, sent after the target member has become the leader."""
 
     header: ResponseHeader
 
@@ -167,12 +168,12 @@ class AlarmType(IntEnum):
     NONE = 0
     #: The member's store is full.
     NOSPACE = 1
-    #: The member's store differs from those of the others.
+    #: The member's store is inconsistent with the other members' stores.
     CORRUPT = 2
 
 
 class AlarmAction(IntEnum):
-    """The action of an `AlarmRequest`."""
+    """The action that an `AlarmRequest` performs."""
 
     GET = 0
     ACTIVATE = 1
@@ -180,56 +181,59 @@ class AlarmAction(IntEnum):
 
 
 class AlarmMember(Message, frozen=True):
-    """An active alarm, as it is stored."""
+    """The stored representation of an active alarm."""
 
-    #: The affected member; 0 if unknown.
+    #: The id of the affected member, or 0 if unknown.
     member_id: NodeID
     alarm: AlarmType
 
 
 class AlarmRequest(Message, frozen=True, tag=35):
-    """Lists alarms, or turns one on or off for every member; etcd reference Maintenance.Alarm."""
+    """Lists alarms, or raises or clears an alarm cluster-wide. See Maintenance.Alarm in the etcd API reference."""
 
     action: AlarmAction = AlarmAction.GET
-    #: The affected member; GET ignores it.
+    #: The id of the affected member. This field is ignored for the GET action.
     member_id: NodeID = 0
-    #: The type of alarm. With GET, NONE lists all types.
+    #: The alarm type. For the GET action, use NONE to list alarms of all types.
     alarm: AlarmType = AlarmType.NONE
 
 
 class AlarmResponse(Message, frozen=True, tag=98):
-    """Answers `AlarmRequest` with the requested alarms, or with the alarm that changed, if any."""
+    """The response to `AlarmRequest`. It contains either the requested alarms or the changed alarm, if any."""
 
     header: ResponseHeader
-    #: Sorted by alarm, then member.
+    #: The alarms, sorted by type and then by member id.
     alarms: tuple[AlarmMember, ...] = ()
 
 
 class DefragmentRequest(Message, frozen=True, tag=46):
-    """Returns the free pages of a member's store to the file system. The member keeps serving meanwhile."""
+    """Releases the free pages in a member's store to the file system, without interrupting service."""
 
 
 class DefragmentResponse(Message, frozen=True, tag=110):
-    """Answers `DefragmentRequest` once it is done."""
+    """The response to `DefragmentRequest`, sent after defragmentation has finished."""
 
     header: ResponseHeader
 
 
 class SnapshotReadRequest(Message, frozen=True, tag=47):
-    """Reads part of a snapshot of the serving member, in etcd's file format. An id of 0 starts a new snapshot."""
+    """Reads part of a snapshot, in etcd's file format, from the serving member.
+
+    Use an id of 0 to start a new snapshot.
+    """
 
     id: int = 0
-    #: Bytes read so far.
+    #: The number of bytes read so far.
     offset: int = 0
 
 
 class SnapshotReadResponse(Message, frozen=True, tag=111):
-    """Answers `SnapshotReadRequest`. The member discards the snapshot after it has sent the last part."""
+    """The response to `SnapshotReadRequest`. The member discards the snapshot after sending the final part."""
 
     header: ResponseHeader
-    #: Names the snapshot in the requests that follow.
+    #: The id that identifies this snapshot in subsequent requests.
     id: int
-    #: Size of the whole file, including the SHA-256 at its end.
+    #: The total size of the snapshot file, including the trailing SHA-256 checksum.
     total_bytes: int
     blob: bytes
     #: The etcd storage version of the file.
@@ -237,7 +241,7 @@ class SnapshotReadResponse(Message, frozen=True, tag=111):
 
 
 class DowngradeAction(IntEnum):
-    """The action of a `DowngradeRequest`."""
+    """The action that a `DowngradeRequest` performs."""
 
     VALIDATE = 0
     ENABLE = 1
@@ -248,51 +252,59 @@ class DowngradeRequest(Message, frozen=True, tag=44):
     """Validates, enables or cancels a downgrade to the previous release."""
 
     action: DowngradeAction = DowngradeAction.VALIDATE
-    #: The previous release of zetcd, such as "0.3". It is not needed for CANCEL.
+    #: The version of the previous zetcd release, such as "0.3". This field is not required for the CANCEL action.
     version: str = ""
 
 
 class DowngradeResponse(Message, frozen=True, tag=108):
-    """Answers `DowngradeRequest`. The health verdict shows when the members are ready for the downgrade."""
+    """The response to `DowngradeRequest`. Check the health verdict to see when members are ready to downgrade."""
 
     header: ResponseHeader
-    #: Whether the members are preparing the downgrade, or have prepared it.
+    #: Whether the members are preparing for a downgrade or have finished preparing for it.
     is_enabled: bool = False
 
 
 class ClusterVersionRequest(Message, frozen=True, tag=45):
-    """An internal request that sets the `ClusterVersion`. Releases before 0.4.0 stop when they reach it."""
+    """An internal request that sets the `ClusterVersion`.
+
+    Members running a release older than 0.4.0 stop when they encounter this request in the log.
+    """
 
     log_version: int
     is_downgrade: bool = False
-    #: If set, the request takes effect only if `ClusterVersion.index` has this value.
+    #: If set, the request takes effect only if the current `ClusterVersion.index` equals this value.
     after: Index | None = None
 
 
 class ClusterVersion(Message, frozen=True, tag=198):
-    """The version that determines which formats the members write.
+    """The cluster's version, which determines the data formats that members write.
 
-    The raft actor sends it to the wal actor on `Hello` and after every change.
+    The raft actor sends this message to the wal actor in response to `Hello` and whenever the version changes.
     """
 
-    #: A value of `zetcd.common.version.LOG_VERSION`, or 0 if the cluster has no version yet and writes 0.3.0's formats.
+    #: A `zetcd.common.version.LOG_VERSION` value, or 0 if the cluster's version has not been set yet, in which case the
+    #: 0.3.0 formats are used.
     log_version: int = 0
-    #: Whether the version was lowered to that of the previous release.
+    #: Whether the cluster's version has been lowered to match the previous release.
     is_downgrade: bool = False
-    #: The index of the entry that set the version. In a downgrade, it is the last entry that the previous release
-    #: cannot execute.
+    #: The index of the log entry that set the version. During a downgrade, this is the last entry that the previous
+    #: release is unable to apply.
     index: Index = 0
     term: Term = 0
 
 
 class PublishRequest(Message, frozen=True, tag=34):
-    """Publishes a member's name and client URLs after it starts. It is internal, like etcd's ClusterMemberAttrSet."""
+    """Publishes a member's name and client URLs after startup.
+
+    This is an internal request, similar to etcd's ClusterMemberAttrSet.
+    """
 
     member: Member
     term: Term = 0
-    #: The member's `zetcd.common.version.LOG_VERSION`. It is 0 for release 0.1.0, which does not support users.
+    #: The member's `zetcd.common.version.LOG_VERSION`. It is 0 for release 0.1.0, which does not support user accounts.
     log_version: int = 0
-    #: Whether the other members should publish again, because this member does not know all of their versions.
+    #: Whether the other members should republish their details because this member does not know which version some of
+    #: them are running.
     is_asking: bool = False
-    #: Ids of the member's keys for encryption at rest, ascending.
+    #: The ids of the member's encryption-at-rest keys, in ascending order.
     encryption_keys: tuple[int, ...] = ()

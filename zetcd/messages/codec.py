@@ -1,4 +1,4 @@
-"""Turns messages into bytes and back; holds the only encoder and the tag registry."""
+"""Encodes and decodes messages. This module contains the single shared encoder and the tag registry."""
 
 from __future__ import annotations
 
@@ -38,18 +38,18 @@ from zetcd.messages.base import Message
 
 _ENCODER: Final = msgspec.msgpack.Encoder()
 
-#: ``encode(message) -> bytes``.
+#: Serializes a message: ``encode(message) -> bytes``.
 encode = _ENCODER.encode
 
-#: The exceptions that decoding untrusted bytes can raise. RecursionError is included because a message may be nested
-#: too deeply.
+#: The exceptions that can be raised while decoding untrusted input. RecursionError occurs if a message is nested too
+#: deeply.
 DECODE_ERRORS: Final = (msgspec.DecodeError, UnicodeDecodeError, RecursionError, MemoryError)
 
 T = TypeVar("T")
 
 
 def _registry() -> dict[int, type[Message]]:
-    """Return every tagged message class by its tag, refusing duplicates."""
+    """Build the mapping from tags to message classes, and check that no tag is used twice."""
     tags: dict[int, type[Message]] = {}
     for module in (
         aside,
@@ -94,19 +94,19 @@ TAGS: Final = _registry()
 
 
 class UnionDecoder:
-    """Decodes one message of a union, chosen by its tag."""
+    """Decodes any of the message types in a union, using the tag to select the type."""
 
     __slots__ = ("decode",)
 
     def __init__(self, union: UnionType) -> None:
-        """Build the decoder of ``union``, a union of `Message` classes."""
+        """Create a decoder for ``union``, which must be a union of `Message` classes."""
         for member in get_args(union):
             assert member.__struct_config__.tag in TAGS, f"{member.__name__} has no tag"
         decoder: msgspec.msgpack.Decoder[Any] = msgspec.msgpack.Decoder(union)
-        #: ``decode(bytes) -> message``; raises one of `DECODE_ERRORS`.
+        #: ``decode(bytes) -> message``. Raises one of `DECODE_ERRORS` if the input is invalid.
         self.decode = decoder.decode
 
 
 def decoder_of(kind: type[T]) -> msgspec.msgpack.Decoder[T]:
-    """Return a decoder of one struct or tuple type."""
+    """Return a decoder for a single struct or tuple type."""
     return msgspec.msgpack.Decoder(kind)

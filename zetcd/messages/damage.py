@@ -1,4 +1,4 @@
-"""Messages about damaged files and their repair (`zetcd.core.repair.policy`)."""
+"""Messages used to report and repair damaged files (`zetcd.core.repair.policy`)."""
 
 from __future__ import annotations
 
@@ -12,7 +12,7 @@ from zetcd.messages.raft import SnapshotMetadata
 
 
 class Part(StrEnum):
-    """Which of a member's files are damaged."""
+    """Identifies which part of a member's data is damaged."""
 
     STORE = "store"
     CHECKPOINT = "checkpoint"
@@ -20,74 +20,79 @@ class Part(StrEnum):
 
 
 class DamageFound(Message, frozen=True, tag=169):
-    """any actor → supervisor: a file is damaged. The supervisor decides how to respond.
+    """any actor → supervisor: reports a damaged file. The supervisor decides what action to take.
 
-    Damage in the log goes to the wal actor instead, which reports it as `LogDamage`.
+    If the damage is in the log, this message is sent to the wal actor instead, which then reports it as `LogDamage`.
     """
 
     part: Part
-    #: A description for the member's log. It contains no key and no value.
+    #: A description of the damage, for logging. It never includes keys or values.
     reason: str
-    #: The file name, if the damage is in a checkpoint or a segment.
+    #: The name of the damaged file, if it is a checkpoint or a log segment.
     file: str = ""
-    #: The index from which checkpoints may share the fault of a store that differs from the majority's. It is None if
-    #: the checkpoints were verified when they were made.
+    #: When the store has diverged from the majority, checkpoints at or after this index may be affected as well. The
+    #: value is None if the checkpoints were verified when they were created.
     suspect_from: Index | None = None
 
 
 class LogDamage(msgspec.Struct, frozen=True):
-    """Describes the damage to a member's log. It is part of the wal actor's state."""
+    """Describes damage to a member's log, as part of the wal actor's state."""
 
     reason: str = ""
-    #: Whether the member can continue to vote, because it has lost nothing that it promised to other members.
+    #: Whether the member can still vote. This is true as long as it has not lost any vote that it cast or any entry
+    #: that it acknowledged.
     is_usable: bool = True
-    #: Whether the disk returns errors, rather than wrong bytes.
+    #: Whether reads are failing with disk errors, as opposed to returning corrupt data.
     is_unreadable: bool = False
-    #: Whether the read errors are too recent to count as damage.
+    #: Whether the read errors began too recently to be treated as permanent damage.
     may_pass: bool = False
-    #: The lowest checkpoint index that would make the log usable, or 0 if no checkpoint would help.
+    #: The lowest index at which a checkpoint would make the damaged log usable again, or 0 if a checkpoint would not
+    #: help.
     needed_index: Index = 0
 
 
 class CheckpointVerified(Message, frozen=True, tag=350):
-    """snapshot → wal, at intervals: a checkpoint at or after `LogSize.repair_index` was verified as intact."""
+    """snapshot → wal, periodically: confirms that a checkpoint at or after `LogSize.repair_index` is intact."""
 
     snapshot: SnapshotMetadata
 
 
 class AdmitterHeard(Message, frozen=True, tag=351):
-    """raft → supervisor: another member keeps leading or campaigning although this member does not respond.
+    """raft → supervisor: reports that a peer is still leading or campaigning.
 
-    It is sent only while the raft actor has no log.
+    The peer is doing so even though this member is not responding to it.
+
+    This message is sent only while the raft actor is running without a log.
     """
 
     is_leader: bool
 
 
 class Repairing(Message, frozen=True, tag=161):
-    """supervisor → raft, gateways: whether this member must stop leading and serving during a repair."""
+    """supervisor → raft, gateways: indicates whether a repair requires this member to stop leading and serving."""
 
-    #: The part that is being repaired. It is None if there is no repair, or if no other member could take over.
+    #: The part of the member's data that is being repaired, or None if no repair is in progress or no other member can
+    #: take over.
     part: Part | None
 
 
 class CheckpointWanted(Message, frozen=True, tag=162):
-    """raft → snapshot, at intervals: another member waits for a checkpoint at ``index`` or a later one."""
+    """raft → snapshot, periodically: reports that a peer is waiting for a checkpoint at or after ``index``."""
 
     index: Index
 
 
 class RepairCondition(Message, frozen=True):
-    """The state of a member's repairs, for the health verdict.
+    """A member's repair status, as used in the health verdict.
 
-    Damaged parts are named by strings, so that later versions can add new ones.
+    Damaged parts are identified by strings so that future versions can add new ones.
     """
 
-    #: The part that is being repaired, or empty if there is none.
+    #: The part of the member's data that is being repaired, or empty if no repair is in progress.
     part: str = ""
-    #: Whether the member has no checkpoint to rebuild from.
+    #: Whether the member needs a snapshot because it has no checkpoint to rebuild from.
     wants_snapshot: bool = False
-    #: The parts that were repaired in the last day, oldest first.
+    #: The parts of the member's data that were repaired in the past 24 hours, oldest first.
     repaired: tuple[str, ...] = ()
-    #: Whether the member has reached its limit on repairs, and will give up if it finds more damage.
+    #: Whether the member has reached its repair limit and will not attempt to repair any further damage.
     is_at_limit: bool = False

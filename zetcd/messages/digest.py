@@ -1,4 +1,4 @@
-"""Messages with which members compare their running digests (`zetcd.core.repair.divergence`)."""
+"""Messages that members use to compare their running digests (`zetcd.core.repair.divergence`)."""
 
 from __future__ import annotations
 
@@ -7,9 +7,10 @@ from zetcd.messages.base import Message
 
 
 class DigestQuery(Message, frozen=True, tag=167):
-    """Asks a member for its digest at ``index`` (leader's snapshot actor → raft → raft of ``to`` → apply).
+    """Requests a member's digest at ``index`` (leader's snapshot actor → raft → raft on ``to`` → apply).
 
-    The answer is a `HashAnswer`; COMPACTED means that the member does not know the digest. A lost query is repeated.
+    The member responds with a `HashAnswer`, in which COMPACTED means that the digest is not available. If the query is
+    lost, it is sent again.
     """
 
     sender: NodeID
@@ -19,20 +20,21 @@ class DigestQuery(Message, frozen=True, tag=167):
 
 
 class DigestResult(Message, frozen=True, tag=168):
-    """Reports the result of a comparison (leader's snapshot actor → raft → raft of ``to`` → snapshot).
+    """Reports the result of a digest comparison (leader's snapshot actor → raft → raft on ``to`` → snapshot).
 
-    Every member receives the result, because any of them may lead the next comparison. If the message is lost, the next
-    comparison reaches the same result.
+    The result is sent to all members because any of them could coordinate the next comparison. If the message is lost,
+    the next comparison will produce the same result.
     """
 
     sender: NodeID
     to: NodeID
     index: Index
-    #: The members whose digest matches the majority's.
+    #: The members whose digests agree with the majority.
     agreeing: tuple[NodeID, ...] = ()
-    #: The members that must repair their store, each with the index from which its checkpoints cannot be trusted.
+    #: The members that must repair their stores. Each is paired with the first index at which its checkpoints can no
+    #: longer be trusted.
     differing: tuple[tuple[NodeID, Index], ...] = ()
     #: Whether the digest covers the whole store (`zetcd.core.apply.running_digest`).
     is_complete: bool = False
-    #: Whether the digest is complete, and all members agree.
+    #: Whether the comparison passed, meaning that the digest covers the whole store and is the same on all members.
     is_passed: bool = False

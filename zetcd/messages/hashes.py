@@ -1,4 +1,4 @@
-"""Messages with which members compare the hashes of their histories."""
+"""Messages that members use to compare hashes of their key-value history."""
 
 from __future__ import annotations
 
@@ -9,44 +9,47 @@ from zetcd.messages.base import Message
 
 
 class HashQuery(Message, frozen=True, tag=211):
-    """Asks a member to hash its history (leader's snapshot actor → raft → raft of ``to`` → snapshot).
+    """Requests a hash of a member's key history (leader's snapshot actor → raft → raft on ``to`` → snapshot).
 
-    The query is repeated until it is answered, so losing it does no harm. A repetition starts no new work.
+    The query is resent until a response arrives, so it can safely be lost. Duplicate queries do not cause any
+    additional work.
     """
 
     sender: NodeID
     to: NodeID
-    #: The id of the comparison round, which is unique across the sender's restarts.
+    #: The id of the comparison round. It remains unique even if the sender restarts.
     round_id: RequestID
     #: The last revision to include in the hash.
     revision: Revision
 
 
 class HashProgress(IntEnum):
-    """The state of the work on a `HashQuery`."""
+    """A member's progress in processing a `HashQuery`."""
 
     WORKING = 0
-    #: The member has not reached the revision yet.
+    #: The member has not reached the requested revision yet.
     BEHIND = 1
     DONE = 2
-    #: The revision has been compacted.
+    #: The requested revision has been compacted.
     COMPACTED = 3
 
 
 class HashAnswer(Message, frozen=True, tag=212):
-    """Answers each `HashQuery` (snapshot actor of ``sender`` → raft → raft of ``to`` → snapshot)."""
+    """The response to each `HashQuery` (snapshot actor on ``sender`` → raft → raft on ``to`` → snapshot)."""
 
     sender: NodeID
     to: NodeID
     round_id: RequestID
     progress: HashProgress
-    #: HashKV of the history, if ``progress`` is DONE.
+    #: The HashKV result for the key history. It is valid only if ``progress`` is DONE.
     hash: int = 0
-    #: Compact revision that the hash was made with; only hashes with the same one can be compared.
+    #: The compact revision in effect when the hash was computed. Two hashes are comparable only if their compact
+    #: revisions match.
     compact_revision: Revision = 0
     #: The hash of all users and roles.
     users_hash: int = 0
-    #: The auth revision at which ``users_hash`` was computed, or 0 if the member has none.
+    #: The auth revision at which ``users_hash`` was computed, or 0 if that hash is not available.
     users_revision: int = 0
-    #: Whether ``hash`` is the digest of a store that was received as a snapshot and not yet verified by a comparison.
+    #: Whether ``hash`` comes from a store that was installed from a snapshot and has not yet been verified against
+    #: other members.
     is_copy: bool = False

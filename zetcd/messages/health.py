@@ -1,4 +1,4 @@
-"""The reports that members exchange, so that each of them can assess the cluster (`zetcd.health`)."""
+"""Defines the reports that members exchange so that each can assess cluster health (`zetcd.health`)."""
 
 from __future__ import annotations
 
@@ -15,259 +15,263 @@ from zetcd.messages.standby import Counterpart
 
 
 class WriteFailure(Message, frozen=True):
-    """Why clients of one gateway cannot write."""
+    """Describes why writes through a particular gateway are failing."""
 
     #: The gateway's name, such as ``etcd-gateway-0``.
     gateway: str
-    #: A `zetcd.health.verdict.evidence.Cause`, as a string so that later versions can add causes.
+    #: A `zetcd.health.verdict.evidence.Cause` value. It is sent as a string so that future versions can add new causes.
     cause: str
-    #: A human-readable explanation. The verdict is public, so this names no key, user or path.
+    #: A human-readable explanation. It never includes keys, user names or paths, because the verdict is public.
     detail: str = ""
 
 
 class ArchiveCondition(Message, frozen=True):
-    """The state of one member's continuous backup. All fields are 0 while the backup is current."""
+    """The status of a member's continuous backup. All fields are 0 while the backup is up to date."""
 
-    #: How long a change has waited to be archived, or 0 if the wait is acceptable.
+    #: How long a change has been waiting to be archived, or 0 if the delay is within the acceptable range.
     behind_seconds: int = 0
-    #: The time since the archiver last polled the member, or 0 if that was recent enough.
+    #: The time since the archiver last polled the member, or 0 if it has polled recently.
     silent_seconds: int = 0
-    #: Whether the last trial restore (proof) that the archive records has failed.
+    #: Whether the most recent trial restore (proof) recorded in the archive was a failure.
     has_failed_proof: bool = False
-    #: The archiver's last error, if the archiver is behind or has exited. It names no path or URL.
+    #: The archiver's most recent error, reported if the archiver has fallen behind or exited. It never includes paths
+    #: or URLs.
     error: str = ""
-    #: The name of this member's line of data in the archive. It is set only while two lines both claim to be current
-    #: (`zetcd.core.archive.lines`).
+    #: The name of the archive line (a lineage of archived data) that this member belongs to. It is set only while two
+    #: lines both claim to be the current one (`zetcd.core.archive.lines`).
     disputed_line: str = ""
 
 
 class ArchiveRecord(Message, frozen=True):
-    """What a member knows about the archive of its cluster (`zetcd.core.archive.memory`)."""
+    """The last known state of the cluster's archive, as recorded by a member (`zetcd.core.archive.memory`)."""
 
-    #: The number of times that archiving has begun or ended.
+    #: The number of times that archiving has been started or stopped.
     changes: int = 0
     #: The index of the last entry that is known to be archived.
     index: Index = 0
-    #: The approximate time at which that entry was archived, in seconds since 1970.
+    #: Approximately when the entry at ``index`` was archived, as a Unix time in seconds.
     time: int = 0
 
     @property
     def is_archived(self) -> bool:
-        """Whether archiving has begun, and no administrator has ended it."""
+        """Whether archiving has been started and has not since been stopped by an administrator."""
         return self.changes % 2 == 1
 
 
 class ReplicatorReport(Message, frozen=True):
-    """The status that a replicator reports to its local member."""
+    """The status report that a replicator sends to the member that it runs alongside."""
 
     #: An upper bound on the replication lag between the source and this member.
     lag_ms: int = 0
-    #: Why the replicator cannot follow the source (a `zetcd.health.verdict.standby.Obstacle`), or empty if it can.
+    #: The reason why replication from the source is blocked (a `zetcd.health.verdict.standby.Obstacle`), or empty if it
+    #: is not blocked.
     obstacle: str = ""
-    #: A human-readable explanation. The verdict is public, so this names no key, user or path.
+    #: A human-readable explanation. It never includes keys, user names or paths, because the verdict is public.
     detail: str = ""
-    #: Whether the source has stopped answering the replicator's reads.
+    #: Whether the source has stopped responding to the replicator's read requests.
     is_source_lost: bool = False
-    #: The other cluster's state. It is None if the replicator has not asked yet, or if the other cluster does not
+    #: The state of the other cluster in the standby pair, or None if that cluster has not been queried yet or does not
     #: report its role.
     counterpart: Counterpart | None = None
 
 
 class StandbyCondition(Message, frozen=True):
-    """The state of one member of a standby."""
+    """The status of a member in a standby cluster."""
 
-    #: The cutover phase: normally ``open``, and ``held`` or ``abandoned`` during a cutover.
+    #: The cutover phase. It is ``open`` in normal operation, and either ``held`` or ``abandoned`` during a cutover.
     phase: str
     replicator: ReplicatorReport = ReplicatorReport()
 
 
 class Service(Message, frozen=True):
-    """The service that runs a member. It is unknown if both the unit and the directory are empty."""
+    """Identifies the service that runs a member. If the service is unknown, the unit and directory are empty."""
 
     #: The member's systemd unit.
     unit: str = "zetcd"
-    #: The cluster's directory, if `zetcd local` runs the member.
+    #: The cluster's directory, if the member is managed by `zetcd local`.
     directory: str = ""
     #: Whether the members write their logs to files in ``directory``.
     has_log_files: bool = False
 
 
 class StoreSpace(Message, frozen=True):
-    """A member's store usage and growth rate. It names no key, because anybody may read a verdict."""
+    """A member's store usage and growth rate. No key names are included, because the verdict is public."""
 
-    #: The space that live keys occupy in the store. It is None while there is plenty of space, as it is not measured.
+    #: The space used by live keys, or None if it was not measured because the store has plenty of free space.
     live_bytes: int | None = None
-    #: The time until the quota is reached, or None if that is not expected within hours.
+    #: The estimated time until the store reaches its quota, or None if this is not expected in the next few hours.
     full_seconds: int | None = None
-    #: The growth rate of the live keys.
+    #: The rate at which the space used by live keys is growing.
     live_bytes_per_hour: int = 0
-    #: The growth rate of the history.
+    #: The rate at which the space used by key history is growing.
     history_bytes_per_hour: int = 0
     #: Whether ``auto-compaction-retention`` is set.
     compacts: bool = False
     #: Whether ``auto-disarm-nospace`` is set.
     disarms: bool = False
-    #: The memory budget, if the store is kept on disk for lack of memory; otherwise None.
+    #: The memory budget if the store is kept on disk because it does not fit in memory, and None otherwise.
     memory_budget_bytes: int | None = None
 
 
 class NodeCondition(Message, frozen=True, tag=253):
-    """supervisor → raft, on each change: a summary of the other actors' reports about this node."""
+    """supervisor → raft, on each change: summarizes the node's status as reported by the other actors."""
 
-    #: The active alarms at this member's applied index.
+    #: The alarms that are active as of this member's applied index.
     alarms: tuple[AlarmMember, ...] = ()
-    #: The part of the store's size that counts towards the quota.
+    #: The number of bytes in the store that count toward the quota.
     store_bytes: int = 0
     #: The store's quota, or 0 if there is none.
     quota_bytes: int = 0
-    #: The mean duration of the log's recent fdatasyncs, or 0 if there are too few samples.
+    #: The mean latency of recent fdatasync calls on the write-ahead log, or 0 if there are too few samples.
     fsync_ms: int = 0
-    #: Pairs of a certificate's purpose and its expiry time, in seconds since 1970.
+    #: The purpose and expiry time of each certificate. Expiry times are Unix times in seconds.
     certificates: tuple[tuple[str, int], ...] = ()
-    #: Each actor that restarted in the last 15 minutes, and how often.
+    #: The name and restart count of each actor that has restarted in the last 15 minutes.
     restarts: tuple[tuple[str, int], ...] = ()
-    #: The number of members that lack the encryption key, which prevents the log from being encrypted.
+    #: The number of members that are missing the encryption key. The log cannot be encrypted until they have it.
     members_without_key: int = 0
-    #: Whether this member refuses writes while any member lacks the encryption key.
+    #: Whether this member rejects writes while any member is missing the encryption key.
     requires_encryption: bool = False
-    #: How long the apply actor has been executing a single entry.
+    #: How long the apply actor has been working on the same log entry.
     long_entry_seconds: int = 0
-    #: Whether the member was asked for an overview in the last few seconds.
+    #: Whether the member has received an overview request in the last few seconds.
     wants_details: bool = False
-    #: A `zetcd.health.overview.MemberDetails` as JSON. It is included only while another member requests it.
+    #: A JSON-encoded `zetcd.health.overview.MemberDetails`. It is included only while another member is requesting it.
     details: bytes = b""
     write_failures: tuple[WriteFailure, ...] = ()
-    #: The state of the backup; None if the member does not keep its log for an archive.
+    #: The status of the continuous backup, or None if the member is not retaining its log for archiving.
     archive: ArchiveCondition | None = None
     service: Service = Service()
     space: StoreSpace = StoreSpace()
-    #: Whether the member was asked for ``top`` in the last few seconds.
+    #: Whether the member has received a ``top`` request in the last few seconds.
     wants_traffic: bool = False
-    #: An encoded `zetcd.messages.top.MemberTraffic`. It is included only while another member requests it.
+    #: An encoded `zetcd.messages.top.MemberTraffic`. It is included only while another member is requesting it.
     traffic: bytes = b""
-    #: When all members were last compared and found equal, in seconds since 1970, or 0 if unknown.
+    #: When the data on all members was last verified to be identical, as a Unix time in seconds, or 0 if unknown.
     compared_time: int = 0
-    #: The state of the standby; None if the member is not part of one.
+    #: The member's standby status, or None if it does not belong to a standby cluster.
     standby: StandbyCondition | None = None
     repair: RepairCondition = RepairCondition()
     archive_record: ArchiveRecord = ArchiveRecord()
-    #: How long no archiver has run although the cluster has an archive, or 0 if that time is too short to report.
+    #: How long the cluster has had an archive but no running archiver, or 0 if that time is too short to report.
     unarchived_seconds: int = 0
-    #: The certificates, named by their purpose, that no longer chain to their previous certificate authority.
+    #: The certificates that no longer chain to their previous certificate authority, identified by purpose.
     changed_authorities: tuple[str, ...] = ()
-    #: The data that the member could recover. It is None while there is a leader, or until the files have been read.
+    #: The data that could be recovered from this member, or None if the cluster has a leader or the member's files have
+    #: not been read yet.
     recoverable: Recoverable | None = None
-    #: The state of the other cluster in a standby pair. It comes from this member's replicator, or from a conflict that
-    #: the other cluster has reported.
+    #: The state of the other cluster in a standby pair, obtained either from this member's replicator or from a
+    #: conflict reported by that cluster.
     counterpart: Counterpart | None = None
 
 
 class DowngradeProgress(Message, frozen=True, tag=199):
-    """wal → raft, at intervals: this member's progress in preparing a downgrade."""
+    """wal → raft, periodically: reports this member's progress in preparing for a downgrade."""
 
-    #: The downgrade's `ClusterVersion.index`.
+    #: The `ClusterVersion.index` that identifies the downgrade.
     index: Index
-    #: A human-readable description of what is outstanding; empty if the member is ready.
+    #: A human-readable description of what the member is still waiting for, or empty if it is ready.
     waits_for: str
 
 
 class Follower(Message, frozen=True):
-    """Another member, as the leader sees it."""
+    """The leader's view of a follower."""
 
     id: NodeID
     is_learner: bool = False
-    #: Whether the leader has heard from the follower within an election timeout.
+    #: Whether the leader has received a message from the follower within the last election timeout.
     is_heard: bool = True
-    #: Whether the follower has a new log and may not vote yet.
+    #: Whether the follower has started with a new log and is not yet allowed to vote.
     is_recovering: bool = False
-    #: Whether the follower's disk and apply actor keep up.
+    #: Whether the follower's disk and apply actor are keeping up with the load.
     is_fit: bool = True
     #: The number of committed entries that the follower has not acknowledged.
     lag: int = 0
-    #: Whether the follower lacks entries that were committed some seconds ago.
+    #: Whether the follower is still missing entries that were committed several seconds ago.
     is_behind: bool = False
 
 
-#: The bounds keep sums of these numbers within what MessagePack can encode.
+#: A time in milliseconds, bounded so that sums of these values still fit in a MessagePack integer.
 _Milliseconds = Annotated[int, Meta(ge=-(2**60), le=2**60)]
 
 
 class ReportTimes(Message, frozen=True):
-    """When a report was sent; see `zetcd.health.distances`."""
+    """Timestamps that record when a report was sent. See `zetcd.health.distances`."""
 
     monotonic_ms: _Milliseconds
-    #: The sender's wall-clock time, in milliseconds since 1970.
+    #: The sender's wall-clock time, in milliseconds since the Unix epoch.
     wall_ms: _Milliseconds
-    #: The ``monotonic_ms`` of each other member's last report, plus the time since that report arrived.
+    #: For each peer, the ``monotonic_ms`` from its latest report plus the time elapsed since that report was received.
     echoes: tuple[tuple[NodeID, _Milliseconds], ...] = ()
 
 
 class Distance(Message, frozen=True):
-    """The round-trip time and clock offset that one member has measured to another."""
+    """The measured round-trip time and clock offset from one member to another."""
 
     id: NodeID
     #: The shortest round-trip time in the last few seconds, or 0 until there are enough samples.
     round_trip_ms: int = 0
-    #: A lower bound on how far the other member's clock is ahead. It is negative if that clock is behind.
+    #: A lower bound on how far the peer's clock is ahead of this member's clock. The value is negative if the peer's
+    #: clock is behind.
     clock_ahead_ms: int = 0
 
 
 class MemberReport(Message, frozen=True):
-    """A member's own observations, which it sends to every other member twice a second."""
+    """The status report that each member sends to all other members twice per second."""
 
     id: NodeID
     name: str
-    #: Version of zetcd.
+    #: The zetcd version that the member is running.
     version: str
     term: Term = 0
-    #: The leader's id; 0 if the member knows of no leader.
+    #: The leader's id, or 0 if no leader is known.
     leader: NodeID = 0
     applied: Index = 0
-    #: Whether the member has a new log and may not vote yet.
+    #: Whether the member has started with a new log and is not yet allowed to vote.
     is_recovering: bool = False
-    #: Whether the member's disk and apply actor keep up.
+    #: Whether the member's disk and apply actor are keeping up with the load.
     is_fit: bool = True
     condition: NodeCondition = NodeCondition()
-    #: Number of leaders that the member has seen elected in the last 15 minutes.
+    #: The number of successful leader elections that the member has observed in the last 15 minutes.
     elections: int = 0
-    #: The state of each follower. Only the leader reports it.
+    #: The state of each follower. Only the leader sets this field.
     followers: tuple[Follower, ...] = ()
-    #: How long entries have waited without any being committed; only a leader reports it.
+    #: How long entries have been pending without the commit index advancing. Only the leader sets this field.
     stalled_seconds: int = 0
-    #: Id of the member's history; 0 if the history has no id yet.
+    #: The member's history id, or 0 if one has not been assigned yet.
     history: int = 0
-    #: The members with a different cluster history that recently sent a message, each with a description of that
-    #: history.
+    #: The members that have recently sent a message but belong to a different cluster history. Each is paired with a
+    #: description of its history.
     foreign: tuple[tuple[NodeID, str], ...] = ()
-    #: See the fields of the same names in `LeaderInfo`.
+    #: ``serves_from`` and ``contradiction`` have the same meaning as in `LeaderInfo`.
     serves_from: Index | None = 0
     contradiction: str = ""
-    #: Progress of the downgrade; None if the member knows of none.
+    #: The member's progress in preparing for a downgrade, or None if it is not aware of any downgrade.
     downgrade: DowngradeProgress | None = None
     #: Whether the member's store is too far behind the cluster to serve clients (`zetcd.health.aside`).
     is_lagging: bool = False
-    #: When the report was sent. Releases before 0.5.0 leave it None.
+    #: The time at which the report was sent, or None if the sender is running a release older than 0.5.0.
     times: ReportTimes | None = None
     distances: tuple[Distance, ...] = ()
-    #: The member's ``election-timeout``.
+    #: The member's ``election-timeout`` setting.
     election_ms: int = 0
 
 
 class ClusterView(Message, frozen=True, tag=254):
-    """The data from which a health verdict is computed.
+    """A member's view of the cluster, used to compute the health verdict.
 
-    The raft actor sends it to the supervisor twice a second, and includes it in `RaftStatus`.
+    The raft actor sends this message to the supervisor twice per second and also includes it in `RaftStatus`.
     """
 
     cluster_id: int
     own: MemberReport
-    #: The membership at this member's applied index; empty while the member starts.
+    #: The cluster membership as of this member's applied index. It is empty while the member is starting.
     members: tuple[Member, ...] = ()
-    #: The recent reports of other members.
+    #: The reports recently received from other members.
     reports: tuple[MemberReport, ...] = ()
-    #: The other members that are reachable, including those whose release is too old to send reports.
+    #: The peers that are reachable, including those running an older release that does not send reports.
     reached: tuple[NodeID, ...] = ()
-    #: The version that each member was last known to run.
+    #: The last known version of each member.
     versions: tuple[tuple[NodeID, str], ...] = ()
-    #: The members that, according to their last report, will give up if they find more damage.
+    #: The members whose latest report shows that they will not attempt to repair any further damage.
     at_damage_limit: tuple[NodeID, ...] = ()

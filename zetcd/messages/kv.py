@@ -1,7 +1,7 @@
-"""The key-value API: etcd's KV requests and responses as typed arrays.
+"""Defines the key-value API, which encodes etcd's KV requests and responses as typed arrays.
 
-Fields have the order and defaults of etcd's protobuf fields, so that they are easy to find. Tags 1..63 are
-requests, and 64..127 are their responses.
+For ease of reference, fields have the same order and default values as in etcd's protobuf definitions. Requests use
+tags 1..63, and responses use tags 64..127.
 """
 
 from __future__ import annotations
@@ -13,7 +13,7 @@ from zetcd.messages.base import Message
 
 
 class SortOrder(IntEnum):
-    """The sort order of a range. NONE behaves like ASCEND unless the sort target is KEY."""
+    """The order in which range results are sorted. NONE behaves like ASCEND unless the sort target is KEY."""
 
     NONE = 0
     ASCEND = 1
@@ -21,7 +21,7 @@ class SortOrder(IntEnum):
 
 
 class SortTarget(IntEnum):
-    """Field that a range is sorted by."""
+    """The field by which range results are sorted."""
 
     KEY = 0
     VERSION = 1
@@ -31,7 +31,7 @@ class SortTarget(IntEnum):
 
 
 class CompareResult(IntEnum):
-    """The operator of a comparison."""
+    """The comparison operator in a transaction condition."""
 
     EQUAL = 0
     GREATER = 1
@@ -50,9 +50,9 @@ class CompareTarget(IntEnum):
 
 
 class KeyValue(Message, frozen=True, cache_hash=True):
-    """A key at some revision.
+    """A key-value pair as of a particular revision.
 
-    The struct caches its hash, because gateways use it as a key to look up its encoded form.
+    The hash is cached because gateways use this struct as a dictionary key to look up its encoded form.
     """
 
     key: bytes
@@ -65,14 +65,14 @@ class KeyValue(Message, frozen=True, cache_hash=True):
 
 
 class EventType(IntEnum):
-    """What happened to a key."""
+    """The type of change made to a key."""
 
     PUT = 0
     DELETE = 1
 
 
 class Event(Message, frozen=True):
-    """One change of one key; a DELETE's ``kv`` has only key and mod_revision."""
+    """A change to a single key. In a DELETE event, only key and mod_revision are set in ``kv``."""
 
     type: EventType
     kv: KeyValue
@@ -80,28 +80,29 @@ class Event(Message, frozen=True):
 
 
 class ResponseHeader(Message, frozen=True):
-    """The store's revision and the raft term. The cluster id and the member id are in the session's WELCOME."""
+    """Contains the store's revision and the Raft term. The cluster and member ids are sent in the WELCOME frame."""
 
     revision: Revision
     raft_term: Term
 
 
 class RangeRequest(Message, frozen=True, tag=1):
-    """Reads a key or the range [key, range_end); etcd reference KV.Range."""
+    """Reads a single key or the range [key, range_end). See KV.Range in the etcd API reference."""
 
     key: bytes
     #: The end of the range. b"" selects one key, and b"\0" selects all keys >= key.
     range_end: bytes = b""
-    #: The maximum number of keys to return; 0 or less means no limit.
+    #: The maximum number of keys to return. If it is zero or negative, there is no limit.
     limit: int = 0
-    #: The revision to read; 0 or less means the current one.
+    #: The revision to read at. If it is zero or negative, the current revision is used.
     revision: Revision = 0
     sort_order: SortOrder = SortOrder.NONE
     sort_target: SortTarget = SortTarget.KEY
     serializable: bool = False
     keys_only: bool = False
     count_only: bool = False
-    #: Inclusive revision bounds, where 0 means no bound.
+    #: The minimum and maximum revision fields filter keys by mod revision and create revision. The bounds are
+    #: inclusive, and 0 means unbounded.
     min_mod_revision: Revision = 0
     max_mod_revision: Revision = 0
     min_create_revision: Revision = 0
@@ -109,18 +110,18 @@ class RangeRequest(Message, frozen=True, tag=1):
 
 
 class RangeResponse(Message, frozen=True, tag=64):
-    """Answers `RangeRequest`."""
+    """The response to `RangeRequest`."""
 
     header: ResponseHeader
     kvs: tuple[KeyValue, ...] = ()
     #: Whether the result was truncated by the limit.
     more: bool = False
-    #: Keys in the range, ignoring limit and revision filters.
+    #: The total number of keys in the range, regardless of the limit and the revision filters.
     count: int = 0
 
 
 class PutRequest(Message, frozen=True, tag=2):
-    """Writes one key; etcd reference KV.Put."""
+    """Writes a single key. See KV.Put in the etcd API reference."""
 
     key: bytes
     value: bytes = b""
@@ -131,38 +132,41 @@ class PutRequest(Message, frozen=True, tag=2):
 
 
 class PutResponse(Message, frozen=True, tag=65):
-    """Answers `PutRequest`."""
+    """The response to `PutRequest`."""
 
     header: ResponseHeader
     prev_kv: KeyValue | None = None
 
 
 class PutTTLRequest(Message, frozen=True, tag=6):
-    """Atomically writes one key and grants it a lease of its own. Removing either removes the other."""
+    """Atomically writes a key and attaches it to a new, dedicated lease.
+
+    Deleting the key revokes the lease, and vice versa.
+    """
 
     key: bytes
     value: bytes
-    #: The TTL in seconds. A value below the minimum TTL is raised to that minimum.
+    #: The requested TTL, in seconds. If it is less than the minimum TTL, the minimum is used instead.
     ttl: int
     prev_kv: bool = False
     ignore_value: bool = False
-    #: The lease's id, or 0 to let the server choose, as in `LeaseGrantRequest`.
+    #: The lease id, or 0 to let the server choose one, as in `LeaseGrantRequest`.
     id: LeaseID = 0
 
 
 class PutTTLResponse(Message, frozen=True, tag=70):
-    """Answers `PutTTLRequest`."""
+    """The response to `PutTTLRequest`."""
 
     header: ResponseHeader
-    #: The lease's id.
+    #: The id of the key's lease.
     id: LeaseID
-    #: Effective TTL in seconds.
+    #: The TTL that was actually granted, in seconds.
     ttl: int
     prev_kv: KeyValue | None = None
 
 
 class DeleteRangeRequest(Message, frozen=True, tag=3):
-    """Deletes a key or a range; etcd reference KV.DeleteRange."""
+    """Deletes a single key or a range of keys. See KV.DeleteRange in the etcd API reference."""
 
     key: bytes
     range_end: bytes = b""
@@ -170,7 +174,7 @@ class DeleteRangeRequest(Message, frozen=True, tag=3):
 
 
 class DeleteRangeResponse(Message, frozen=True, tag=66):
-    """Answers `DeleteRangeRequest`."""
+    """The response to `DeleteRangeRequest`."""
 
     header: ResponseHeader
     deleted: int = 0
@@ -178,27 +182,31 @@ class DeleteRangeResponse(Message, frozen=True, tag=66):
 
 
 class Compare(Message, frozen=True):
-    """One condition of a transaction."""
+    """A single condition in a transaction."""
 
     result: CompareResult
     target: CompareTarget
     key: bytes
     #: The value to compare with: bytes if the target is VALUE, and an integer otherwise.
     operand: int | bytes = 0
-    #: The condition must hold for every key in the range.
+    #: The end of the key range. If it is set, the condition must be true for every key in the range.
     range_end: bytes = b""
 
     def __bool__(self) -> bool:
-        # Python would evaluate ``a and b`` to ``b``, and the transaction would run without ``a``.
+        # Without this error, ``a and b`` would evaluate to ``b``, silently dropping condition ``a`` from the
+        # transaction.
         raise TypeError(
-            "only the cluster can evaluate a condition, so 'and', 'or', 'not', 'if' and chained "
-            "comparisons do not work. Pass conditions that must all hold as separate arguments: "
+            "conditions are evaluated by the cluster and cannot be used with 'and', 'or', 'not', 'if' or "
+            "chained comparisons. To require several conditions, pass them as separate arguments: "
             "when(version(key) > 5, version(key) < 10)"
         )
 
 
 class TxnRequest(Message, frozen=True, tag=4):
-    """Compares, then executes one of two lists of operations atomically; etcd reference KV.Txn."""
+    """Atomically evaluates the conditions and executes either the success or the failure operations.
+
+    See KV.Txn in the etcd API reference.
+    """
 
     compare: tuple[Compare, ...] = ()
     success: tuple[RequestOp, ...] = ()
@@ -206,7 +214,7 @@ class TxnRequest(Message, frozen=True, tag=4):
 
 
 class TxnResponse(Message, frozen=True, tag=67):
-    """Answers `TxnRequest`; one response for each operation of the executed branch."""
+    """The response to `TxnRequest`. It contains one response for each operation in the branch that was executed."""
 
     header: ResponseHeader
     succeeded: bool = False
@@ -214,23 +222,23 @@ class TxnResponse(Message, frozen=True, tag=67):
 
 
 class CompactionRequest(Message, frozen=True, tag=5):
-    """Drops the history before ``revision``; etcd reference KV.Compact."""
+    """Discards the key history before ``revision``. See KV.Compact in the etcd API reference."""
 
     revision: Revision
-    #: Wait until the removal is done.
+    #: Whether to wait until the compacted history has been physically removed.
     physical: bool = False
 
 
 class CompactionResponse(Message, frozen=True, tag=68):
-    """Answers `CompactionRequest`."""
+    """The response to `CompactionRequest`."""
 
     header: ResponseHeader
 
 
 class RevisionBumpRequest(Message, frozen=True, tag=59):
-    """Raises the store's revision, and compacts up to the new revision.
+    """Increases the store's revision and compacts the history up to the new revision.
 
-    It is written to the log when a new cluster is forced. Clients cannot send it.
+    This request is written to the log when forcing a new cluster. It cannot be sent by clients.
     """
 
     amount: int

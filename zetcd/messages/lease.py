@@ -1,4 +1,4 @@
-"""The lease API: etcd's Lease requests and responses as typed arrays."""
+"""Defines the lease API, which encodes etcd's Lease requests and responses as typed arrays."""
 
 from __future__ import annotations
 
@@ -8,44 +8,44 @@ from zetcd.messages.kv import ResponseHeader
 
 
 class LeaseGrantRequest(Message, frozen=True, tag=10):
-    """Creates a lease; etcd reference Lease.LeaseGrant."""
+    """Creates a lease. See Lease.LeaseGrant in the etcd API reference."""
 
-    #: The TTL in seconds. A value below the minimum TTL is raised to that minimum.
+    #: The requested TTL, in seconds. If it is less than the minimum TTL, the minimum is used instead.
     ttl: int
-    #: The lease's id, or 0 to let the server choose. The gateway picks the id before proposing, so that all members
-    #: agree.
+    #: The lease id, or 0 to let the server choose one. The gateway chooses the id before proposing the request, so that
+    #: all members use the same id.
     id: LeaseID = 0
 
 
 class LeaseGrantResponse(Message, frozen=True, tag=74):
-    """Answers `LeaseGrantRequest`."""
+    """The response to `LeaseGrantRequest`."""
 
     header: ResponseHeader
     id: LeaseID
-    #: Effective TTL in seconds.
+    #: The TTL that was actually granted, in seconds.
     ttl: int
 
 
 class LeaseRevokeRequest(Message, frozen=True, tag=11):
-    """Ends a lease and deletes its keys in one revision."""
+    """Revokes a lease and deletes all of its attached keys in a single revision."""
 
     id: LeaseID
 
 
 class LeaseRevokeResponse(Message, frozen=True, tag=75):
-    """Answers `LeaseRevokeRequest`."""
+    """The response to `LeaseRevokeRequest`."""
 
     header: ResponseHeader
 
 
 class LeaseKeepAliveRequest(Message, frozen=True, tag=12):
-    """Renews a lease. The leader's lessor answers it without going through the log."""
+    """Renews a lease. This request is handled by the leader's lessor and does not go through the Raft log."""
 
     id: LeaseID
 
 
 class LeaseKeepAliveResponse(Message, frozen=True, tag=76):
-    """Answers `LeaseKeepAliveRequest`. ``ttl`` is 0 if the lease is expired, revoked or unknown."""
+    """The response to `LeaseKeepAliveRequest`. ``ttl`` is 0 if the lease is expired, revoked or unknown."""
 
     header: ResponseHeader
     id: LeaseID
@@ -53,40 +53,40 @@ class LeaseKeepAliveResponse(Message, frozen=True, tag=76):
 
 
 class LeaseTimeToLiveRequest(Message, frozen=True, tag=13):
-    """Asks for a lease's remaining TTL. The leader's lessor answers it without going through the log."""
+    """Gets a lease's remaining TTL. The leader's lessor handles this request without using the Raft log."""
 
     id: LeaseID
-    #: List the attached keys.
+    #: Whether to list the keys attached to the lease.
     keys: bool = False
 
 
 class LeaseTimeToLiveResponse(Message, frozen=True, tag=77):
-    """Answers `LeaseTimeToLiveRequest`. ``ttl`` is -1 if the lease is unknown or expired."""
+    """The response to `LeaseTimeToLiveRequest`. ``ttl`` is -1 if the lease is unknown or has expired."""
 
     header: ResponseHeader
     id: LeaseID
-    #: Remaining seconds.
+    #: The remaining TTL, in seconds.
     ttl: int
     granted_ttl: int = 0
     keys: tuple[bytes, ...] = ()
 
 
 class LeaseLeasesRequest(Message, frozen=True, tag=14):
-    """Lists the leases of the serving member; linearizable in zetcd."""
+    """Lists all leases known to the serving member. In zetcd, this request is linearizable."""
 
 
 class LeaseLeasesResponse(Message, frozen=True, tag=78):
-    """Answers `LeaseLeasesRequest`; ids sorted by granted TTL, then id."""
+    """The response to `LeaseLeasesRequest`. Leases are sorted by granted TTL and then by id."""
 
     header: ResponseHeader
     leases: tuple[LeaseID, ...] = ()
 
 
 class LeaseExpireRequest(Message, frozen=True, tag=15):
-    """An internal request with which the leader's lessor revokes expired leases.
+    """An internal request that the leader's lessor uses to revoke expired leases.
 
-    The request has no effect unless its entry's term is ``term``, because an old leader must not revoke a lease
-    that a new leader has renewed.
+    The request takes effect only if the term of its log entry equals ``term``. This prevents a former leader from
+    revoking a lease that the new leader has renewed.
     """
 
     ids: tuple[LeaseID, ...]
@@ -94,16 +94,16 @@ class LeaseExpireRequest(Message, frozen=True, tag=15):
 
 
 class LeaseCheckpoint(Message, frozen=True):
-    """Remaining TTL of one lease, in seconds."""
+    """The remaining TTL of a lease, in seconds."""
 
     id: LeaseID
     remaining_ttl: int
 
 
 class LeaseCheckpointRequest(Message, frozen=True, tag=16):
-    """An internal request that replicates the leases' remaining TTLs, so that a new leader does not reset them.
+    """An internal request that replicates remaining lease TTLs so that a leader change does not reset them.
 
-    The request has no effect unless its entry's term is ``term``.
+    The request takes effect only if the term of its log entry equals ``term``.
     """
 
     checkpoints: tuple[LeaseCheckpoint, ...]

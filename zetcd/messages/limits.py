@@ -1,4 +1,4 @@
-"""The stored limits of users and prefixes, and the requests that set and list them."""
+"""Defines how per-user and per-prefix limits are stored, and the requests for setting and listing them."""
 
 from __future__ import annotations
 
@@ -7,99 +7,102 @@ from typing import TypeAlias
 from zetcd.messages.base import Message
 from zetcd.messages.kv import ResponseHeader
 
-#: The user and the prefix to which a limit applies. One of the two is empty.
+#: A (user, prefix) pair that identifies what a limit applies to. One of the two elements is always empty.
 Holder: TypeAlias = tuple[str, bytes]
 
 
 class Limit(Message, frozen=True):
-    """The limits for one user, or for one key prefix across all users. A value of 0 means no limit."""
+    """The resource limits for a user, or for a key prefix across all users. A value of 0 means unlimited."""
 
-    #: The user to whom the limit applies, or empty if it applies to ``prefix``.
+    #: The user that the limit applies to, or empty if it applies to ``prefix`` instead.
     user: str = ""
     prefix: bytes = b""
-    #: Maximum number of requests per second, at each gateway.
+    #: The maximum number of requests per second, enforced separately by each gateway.
     requests: int = 0
-    #: Maximum number of watches that may be open at the same time, at each gateway.
+    #: The maximum number of concurrent watches, enforced separately by each gateway.
     watches: int = 0
-    #: Maximum number of leases that a user may have at the same time.
+    #: The maximum number of leases that a user can hold at one time.
     leases: int = 0
-    #: Maximum number of keys below the prefix, or in the ranges that the user's roles may write.
+    #: The maximum number of keys under the prefix or, for a user limit, in the ranges that the user's roles can write
+    #: to.
     keys: int = 0
-    #: Maximum total size of the keys that ``keys`` counts, including their newest values.
+    #: The maximum total size of the keys covered by the ``keys`` limit, including their current values.
     stored_bytes: int = 0
-    #: Maximum number of bytes that puts may write per second, at each gateway.
+    #: The maximum number of bytes per second that can be written by put requests, enforced separately by each gateway.
     write_rate: int = 0
-    #: The `Budget` of each of a user's requests. It applies only if it is lower than the member's own budget.
+    #: ``request_keys`` and ``response_bytes`` make up the user's per-request `Budget`. They take effect only if they
+    #: are lower than the member's own budget.
     request_keys: int = 0
     response_bytes: int = 0
-    #: Maximum number of connections that a user may have open at the same time, at each gateway.
+    #: The maximum number of concurrent connections for a user, enforced separately by each gateway.
     connections: int = 0
 
 
 class Budget(Message, frozen=True):
-    """The maximum cost of one request, as `zetcd.core.mvcc.budget` counts it. A value of 0 means no limit."""
+    """The maximum cost of a request, as measured by `zetcd.core.mvcc.budget`. A value of 0 means unlimited."""
 
-    #: Maximum number of live keys that the request may visit.
+    #: The maximum number of live keys that the request can scan.
     keys: int = 0
-    #: Maximum total size of the keys and values in the response.
+    #: The maximum total size of the keys and values in the response.
     response_bytes: int = 0
 
 
 class LimitUse(Message, frozen=True):
-    """A limit, and how much of it is used."""
+    """A limit together with its current usage."""
 
     limit: Limit
     leases: int = 0
     keys: int = 0
     stored_bytes: int = 0
-    #: Whether the usage is complete. It is False while data that was written before the limit is still being counted.
+    #: Whether the usage totals are complete. This is False while data that existed before the limit was set is still
+    #: being counted.
     is_counted: bool = True
 
 
 class StoredUse(Message, frozen=True):
-    """The number of keys and bytes that count towards a limit; see `zetcd.core.mvcc.usage`."""
+    """The number of keys and bytes that count toward a limit. See `zetcd.core.mvcc.usage`."""
 
     keys: int = 0
     stored_bytes: int = 0
-    #: The next index key to count, or None if all are counted.
+    #: The index key at which counting will resume, or None if counting has finished.
     place: bytes | None = None
-    #: Whether the count in progress skips compacted tombstones. It is stored only if true.
+    #: Whether compacted tombstones are skipped in the current counting pass. This field is stored only when it is true.
     skips_compacted: bool = False
 
 
 class LimitSetRequest(Message, frozen=True, tag=7):
-    """Sets or replaces the limit of a user or a prefix. A limit whose values are all 0 removes it."""
+    """Sets or replaces the limit for a user or prefix. Setting all values to 0 removes the limit."""
 
     limit: Limit
 
 
 class ExtendedLimitSetRequest(LimitSetRequest, frozen=True, tag=9):
-    """The log entry for a limit that needs log version 2; see `zetcd.core.auth.is_extended`.
+    """The log entry used for limits that require log version 2. See `zetcd.core.auth.is_extended`.
 
-    Once all members have that version, every limit on keys or bytes uses this form. An older member stops at this
-    tag, whereas it would execute a `LimitSetRequest` with a different result.
+    Once all members support log version 2, this entry type is used for every key or byte limit. An older member would
+    apply a plain `LimitSetRequest` with a different result, so a separate tag is used to make it stop instead.
     """
 
 
 class BudgetLimitSetRequest(LimitSetRequest, frozen=True, tag=19):
-    """The log entry for a limit that needs log version 3; see `zetcd.core.auth.has_budget`."""
+    """The log entry used for limits that require log version 3. See `zetcd.core.auth.has_budget`."""
 
 
 class LimitSetResponse(Message, frozen=True, tag=71):
-    """Answers `LimitSetRequest`."""
+    """The response to `LimitSetRequest`."""
 
     header: ResponseHeader
-    #: The previous limit; None if there was none.
+    #: The previous limit, or None if no limit was set.
     before: Limit | None = None
 
 
 class LimitListRequest(Message, frozen=True, tag=8):
-    """Asks for all limits. This request does not go through the log."""
+    """Lists all limits. This request does not go through the Raft log."""
 
 
 class LimitListResponse(Message, frozen=True, tag=72):
-    """Answers `LimitListRequest`."""
+    """The response to `LimitListRequest`."""
 
     header: ResponseHeader
-    #: The limits of users, and then those of prefixes, each group sorted.
+    #: The user limits followed by the prefix limits, each in sorted order.
     limits: tuple[LimitUse, ...] = ()

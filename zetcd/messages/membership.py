@@ -1,4 +1,4 @@
-"""Messages about the members, their versions, and changes of the membership."""
+"""Messages related to cluster members, member versions and membership changes."""
 
 from __future__ import annotations
 
@@ -11,124 +11,135 @@ from zetcd.messages.raft import ConfChange, Greeting
 
 
 class MemberVersion(Message, frozen=True):
-    """The version of one member."""
+    """Version information for a single member."""
 
     id: NodeID
     #: The member's `zetcd.common.version.LOG_VERSION`.
     log_version: int
-    #: The release, such as "0.3.0". If the member reported none, this is the first release with its log version, or
-    #: empty if that is unknown.
+    #: The member's release, such as "0.3.0". If the member did not report a release, this is the earliest release with
+    #: the same log version, or empty if no such release is known.
     release: str
 
 
 class RunningVersions(Message, frozen=True, tag=249):
-    """raft → apply, on `Hello` and after every change: the version that each member was last seen running."""
+    """raft → apply, on `Hello` and after every change: reports the last known version of each member."""
 
     versions: tuple[MemberVersion, ...]
-    #: Members that have just been seen running 0.1.0, which never publishes its version.
+    #: The members that were just observed running release 0.1.0, which does not publish its version.
     oldest: tuple[NodeID, ...] = ()
 
 
 class MemberTable(Message, frozen=True, tag=209):
-    """apply → raft and gateways: the membership, on `Hello` and after every change; sorted by id."""
+    """apply → raft and gateways, on `Hello` and after every change: lists the cluster members, sorted by id."""
 
     members: tuple[Member, ...]
-    #: Removed members, as they were at their removal. Their ids are never reused.
+    #: The records of removed members, as of the time they were removed. Their ids are never reused.
     removed: tuple[Member, ...] = ()
-    #: The members whose release cannot apply changes to users or roles, or puts with a TTL. Such requests must not be
-    #: proposed while this list has any members.
+    #: The members running a release that cannot apply user changes, role changes or puts with a TTL. These requests
+    #: must not be proposed unless this list is empty.
     without_users: tuple[NodeID, ...] = ()
-    #: The id of the key that encrypts proposals, or empty if they are unencrypted.
+    #: The id of the key used to encrypt proposals, or empty if proposals are not encrypted.
     encryption_keys: tuple[int, ...] = ()
-    #: The members whose log version is below `zetcd.common.version.LOG_VERSION_LIMITS`, including ``without_users``.
+    #: The members whose log version is lower than `zetcd.common.version.LOG_VERSION_LIMITS`, including those listed in
+    #: ``without_users``.
     outdated: tuple[NodeID, ...] = ()
-    #: The reason for refusing writes when they cannot be encrypted, or empty if writes are allowed.
+    #: The explanation to return when writes are rejected because they cannot be encrypted, or empty if writes are
+    #: allowed.
     write_refusal: str = ""
-    #: The log version that every member can execute.
+    #: The log version supported by all members.
     log_version: int = 0
-    #: The version assumed for each member that has ever run (`zetcd.core.membership.versions`), sorted by id.
+    #: The assumed version of each member that has been started at least once (`zetcd.core.membership.versions`), sorted
+    #: by id.
     versions: tuple[MemberVersion, ...] = ()
-    #: The cluster version, which determines whether the formats of log version 4 and later may be used.
+    #: The cluster's version, which determines whether formats introduced in log version 4 or later can be used.
     cluster_version: ClusterVersion = ClusterVersion()
 
 
 class AuthChanged(Message, frozen=True, tag=219):
-    """apply → gateways, also on `Hello`: users, roles or permissions have changed, or auth was turned on or off."""
+    """apply → gateways: reports that users, roles or permissions changed, or that auth was enabled or disabled.
 
-    #: Auth revision.
+    This message is also sent in response to `Hello`.
+    """
+
+    #: The current auth revision.
     revision: int
 
 
 class ChangeMember(Message, frozen=True, tag=215):
-    """gateway → raft → raft of the leader (peer link): check this change, and append it to the log.
+    """gateway → raft → leader's raft (peer link): submits a membership change to be validated and appended.
 
-    The answer is `ChangeMemberRefused`, or `MemberChanged` from the origin's apply actor. If the message is lost, the
-    request times out with an unknown outcome.
+    The response is either `ChangeMemberRefused` or a `MemberChanged` from the apply actor on the originating member. If
+    the message is lost, the request times out with an unknown outcome.
     """
 
     origin: Origin
     request_id: RequestID
-    #: The change exactly as every member will apply it. It therefore has its own ``origin`` and ``request_id``.
+    #: The change, in the exact form in which every member will apply it. For this reason it includes its own copies of
+    #: ``origin`` and ``request_id``.
     change: ConfChange
 
 
 class ChangeMemberRefused(Message, frozen=True, tag=216):
-    """leader's raft → origin's raft → gateway: the change was refused, and is not in any log."""
+    """leader's raft → origin's raft → gateway: reports that a membership change was rejected.
+
+    The change was not appended to any member's log.
+    """
 
     origin: Origin
     request_id: RequestID
-    #: `zetcd.errors` number.
+    #: The error number from `zetcd.errors`.
     error: int
     detail: str = ""
 
 
 class MemberChanged(Message, frozen=True, tag=217):
-    """apply → the originating gateway: the requested change has been applied."""
+    """apply → the originating gateway: reports that the requested membership change has been applied."""
 
     request_id: RequestID
-    #: The members after the change, sorted by id.
+    #: The member list after the change, sorted by id.
     members: tuple[Member, ...]
 
 
 class PeerIntroduction(Message, frozen=True, tag=218):
-    """raft → raft (peer link): announces the sender's peer URLs to a member that does not answer.
+    """raft → raft (peer link): announces the sender's peer URLs to a member that is not responding.
 
-    A member that was down while the membership changed may not know the leader or its address. Without this message
-    it could not answer, and would never catch up.
+    A member that was down during a membership change may not know who the leader is or how to reach it. Without this
+    message, the member would be unable to respond and would never catch up.
     """
 
     sender: NodeID
     peer_urls: tuple[str, ...]
-    #: The sender's peer URLs according to its log, if they differ from the configured ``peer_urls``. Either list may be
-    #: outdated.
+    #: The sender's peer URLs as recorded in its log, if they differ from the configured ``peer_urls``. Either list may
+    #: be out of date.
     logged_urls: tuple[str, ...] = ()
-    #: The sender's health report (`zetcd.actors.raft.health`). It is sent to every member twice a second, in an
-    #: introduction that has no URLs.
+    #: The sender's health report (`zetcd.actors.raft.health`). Reports are sent to every member twice per second, using
+    #: this message with the URLs left empty.
     report: MemberReport | None = None
-    #: The sender's version of zetcd; empty before 0.3.0.
+    #: The sender's zetcd version, or empty if it is older than 0.3.0.
     release: str = ""
-    #: Identifies the sender's cluster history. It is None if the sender runs 0.1.0 or 0.2.0.
+    #: Identifies the sender's cluster history. It is None if the sender is running 0.1.0 or 0.2.0.
     greeting: Greeting | None = None
 
 
 class MembersQuery(Message, frozen=True, tag=205):
-    """a node that is about to join → raft of any member (peer link): asks for the member list.
+    """joining node → raft on any member (peer link): requests the member list.
 
-    The query has no cluster id and no member id, because the sender knows neither yet.
+    The query does not include a cluster id or member id because the sender does not know them yet.
     """
 
-    #: Where the answer is to be sent: the peer URLs of the sender.
+    #: The sender's peer URLs, to which the response should be sent.
     peer_urls: tuple[str, ...]
 
 
 class MembersAnswer(Message, frozen=True, tag=206):
-    """raft → the joining node: answers `MembersQuery`."""
+    """raft → the joining node: the response to `MembersQuery`."""
 
     cluster_id: int
-    #: Id of the member that answers.
+    #: The id of the responding member.
     sender: NodeID
-    #: Log index up to which ``members`` is current. The answer with the highest index wins.
+    #: The log index that the ``members`` list reflects. If several members respond, the response with the highest index
+    #: is used.
     applied_index: Index
     members: tuple[Member, ...]
-    #: The etcd API version that the member serves, as ``major.minor.patch``; empty if it is not reported.
+    #: The etcd API version that the member serves, in the form ``major.minor.patch``, or empty if not reported.
     version: str = ""

@@ -1,9 +1,10 @@
-"""Messages between the actors of one node, apart from raft's storage messages.
+"""Messages exchanged by the actors within a node, excluding the Raft storage messages.
 
-Each of these travels in an envelope (`zetcd.runtime.mailbox`) that carries the sender's role, instance and incarnation
-and the receiver's incarnation. Messages from or to a dead incarnation can therefore be ignored.
+Each message is wrapped in an envelope (`zetcd.runtime.mailbox`) that specifies the sender's role, instance and
+incarnation, as well as the receiver's incarnation. This makes it possible to ignore messages to or from an incarnation
+that has exited.
 
-Each family of messages has its own module, and this one exports them all.
+Each group of related messages is defined in its own module and re-exported here.
 """
 
 from __future__ import annotations
@@ -159,12 +160,12 @@ __all__ = [
 
 
 class PeerRejected(Message, frozen=True, tag=204):
-    """raft → raft (peer link): tells another node that its messages are rejected, and why."""
+    """raft → raft (peer link): notifies another node that its messages are being rejected, and gives the reason."""
 
     reason: str
-    #: The error number from `zetcd.errors`, or 0 on success.
+    #: The error number from `zetcd.errors` that corresponds to the rejection, or 0 if there is none.
     error: int = 0
-    #: Identifies the sender's cluster history. It is None if the sender runs 0.1.0 or 0.2.0.
+    #: Identifies the sender's cluster history. It is None if the sender is running 0.1.0 or 0.2.0.
     greeting: Greeting | None = None
 
 
@@ -180,5 +181,5 @@ PeerControl = (
     | PeerIntroduction
 )
 
-#: Messages between a member and a node that is about to join.
+#: Messages exchanged between an existing member and a node that is joining the cluster.
 PeerJoin = MembersQuery | MembersAnswer

@@ -37,34 +37,34 @@ from zetcd.messages.standby import StandbyChange
 
 
 class Propose(Message, frozen=True, tag=171):
-    """gateway or apply → raft: append this data to the log.
+    """gateway or apply → raft: proposes data to be appended to the log.
 
-    The apply actor sends the result, unless the raft actor answers with `ProposeRefused`.
+    The proposer receives either a result from the apply actor or a `ProposeRefused` from the raft actor.
     """
 
-    #: An id that is unique within the sender's incarnation.
+    #: The batch id, which is unique within the sender's current incarnation.
     batch_id: RequestID
-    #: An encoded `ProposalBatch` (NORMAL) or `ConfChange`.
+    #: An encoded `ProposalBatch` for a NORMAL entry, or an encoded `ConfChange` otherwise.
     data: bytes
     entry_type: EntryType = EntryType.NORMAL
 
 
 class ProposeRefused(Message, frozen=True, tag=172):
-    """raft → proposer: the proposal is not in any log, so it is safe to retry."""
+    """raft → proposer: reports that a proposal was not appended to any log and can safely be retried."""
 
     batch_id: RequestID
-    #: `zetcd.errors` number.
+    #: The error number from `zetcd.errors`.
     error: int
 
 
 class ReadIndex(Message, frozen=True, tag=173):
-    """gateway → raft: confirm leadership with a quorum, and report the commit index (Raft §8)."""
+    """gateway → raft: requests a commit index for which a quorum has confirmed leadership (Raft §8)."""
 
     request_id: RequestID
 
 
 class ReadIndexResult(Message, frozen=True, tag=174):
-    """raft → gateway: answers `ReadIndex`. A read is linearizable once ``index`` has been applied."""
+    """raft → gateway: the response to `ReadIndex`. A read is linearizable once ``index`` has been applied."""
 
     request_id: RequestID
     index: Index
@@ -73,63 +73,75 @@ class ReadIndexResult(Message, frozen=True, tag=174):
 
 
 class ApplyWait(Message, frozen=True, tag=175):
-    """gateway → apply: report when ``index`` is applied. It is sent only if the store has not reached it yet."""
+    """gateway → apply: requests a notification when ``index`` has been applied.
+
+    This message is sent only if the store has not reached that index yet.
+    """
 
     index: Index
 
 
 class Defragment(Message, frozen=True, tag=231):
-    """gateway → apply: replace the store's file by one without free pages."""
+    """gateway → apply: requests that the store file be replaced with a copy that has no free pages."""
 
     request_id: int
-    #: How long the work may pause between slices.
+    #: How long defragmentation is allowed to pause between slices of work.
     rest_seconds: float = 0.0
 
 
 class Defragmented(Message, frozen=True, tag=232):
-    """apply → gateway: answers `Defragment`."""
+    """apply → gateway: the response to `Defragment`."""
 
     request_id: int
-    #: Why defragmentation failed; empty if it succeeded.
+    #: The reason why defragmentation failed, or empty on success.
     failure: str = ""
 
 
 class SnapshotRead(Message, frozen=True, tag=233):
-    """gateway → snapshot: read the next part of a snapshot for a client. An id of 0 starts a new snapshot."""
+    """gateway → snapshot: requests the next part of a snapshot for a client. An id of 0 starts a new snapshot."""
 
     request_id: int
     snapshot_id: int
     offset: int
-    #: How long the work may pause between slices.
+    #: How long snapshot creation is allowed to pause between slices of work.
     rest_seconds: float = 0.0
-    #: The index that the store must have reached before a new snapshot is made.
+    #: The log index that the store must reach before a new snapshot is taken.
     needed_index: Index = 0
 
 
 class SnapshotPart(Message, frozen=True, tag=234):
-    """snapshot → gateway: answers `SnapshotRead`."""
+    """snapshot → gateway: the response to `SnapshotRead`."""
 
     request_id: int
     snapshot_id: int
-    #: Size of the whole file, including the digest at its end.
+    #: The total size of the snapshot file, including the trailing digest.
     total_bytes: int = 0
     blob: bytes = b""
-    #: Why the part could not be read; empty on success.
+    #: The reason why this part of the snapshot could not be read, or empty on success.
     failure: str = ""
 
 
 class StoreReplaced(Message, frozen=True, tag=230):
-    """apply → readers of the store: the store has moved to a new file with the same content, so reopen it."""
+    """apply → store readers: signals that the store has moved to a new file and must be reopened.
+
+    The contents of the store are unchanged.
+    """
 
 
 class ApplyReached(Message, frozen=True, tag=176):
-    """apply → gateway: answers `ApplyWait`; ``index`` is the applied index, at least the one asked for."""
+    """apply → gateway: the response to `ApplyWait`.
+
+    ``index`` is the current applied index, which is greater than or equal to the requested index.
+    """
 
     index: Index
 
 
 class ApplyBusy(Message, frozen=True, tag=239):
-    """apply → gateways: a long-running entry has begun or ended. Health checks do not wait for such an entry."""
+    """apply → gateways: reports that the apply actor has started or finished a long-running entry.
+
+    Health checks do not wait for long-running entries to finish.
+    """
 
     is_busy: bool
 
@@ -158,55 +170,62 @@ Proposal = (
 
 
 class Origin(Message, frozen=True):
-    """The actor incarnation that waits for the results of a batch. Nobody waits if that incarnation is gone."""
+    """Identifies the actor incarnation that is waiting for the results of a batch.
+
+    If that incarnation has exited, the results have no recipient.
+    """
 
     node_id: NodeID
     role: ActorRole
     instance: int
     incarnation: int
-    #: The node's `Config.start_id`, or 0 if its release has none. It is needed because incarnation numbers may start
-    #: over with a new data directory, while the log still holds the batches of old incarnations.
+    #: The node's `Config.start_id`, or 0 for releases that predate start ids. This field is needed because incarnation
+    #: numbers can be reset by a new data directory while the log still contains batches from earlier incarnations.
     start_id: int = 0
 
 
 class Requirement(Message, frozen=True):
-    """The oldest version that can execute an entry."""
+    """The minimum version required to apply a log entry."""
 
     log_version: int
-    #: The first release with that log version, such as "0.4.0".
+    #: The first release that supports ``log_version``, such as "0.4.0".
     release: str
 
 
 class ProposalBatch(Message, frozen=True):
-    """Data of a NORMAL log entry: the mutations that one gateway collected in one turn.
+    """The payload of a NORMAL log entry: the writes that a gateway collected in one event loop iteration.
 
-    The requests run in order, each atomically and with its own revision. The batch is one LMDB transaction.
+    Requests are applied in order. Each request is atomic and gets its own revision, and the whole batch is applied in a
+    single LMDB transaction.
     """
 
     origin: Origin
     batch_id: RequestID
     requests: tuple[Proposal, ...]
-    #: The distinct users who made the requests, at most 256. It is empty if nobody has logged in.
+    #: The distinct users who made the requests, up to a maximum of 256. The list is empty if none of the clients is
+    #: logged in.
     callers: tuple[Caller, ...] = ()
-    #: One byte per request: its caller's position in ``callers``. Empty if the first caller made all requests.
+    #: One byte per request, giving the position of that request's caller in ``callers``. This field is empty if all
+    #: requests came from the first caller.
     caller_of: bytes = b""
     #: Whether the node itself proposed the batch, in which case permissions are not checked.
     is_internal: bool = False
-    #: The per-request budget of each caller, in the order of ``callers``. If there is only one budget, it applies to
-    #: all requests. If there is none, requests are unlimited. It is set only if all members have log version 3, because
-    #: older members ignore it.
+    #: The per-request budget for each caller, in the same order as ``callers``. A single budget applies to all
+    #: requests, and an empty list means that requests are unlimited. This field is set only if all members support log
+    #: version 3, because older members would ignore it.
     budgets: tuple[Budget, ...] = ()
-    #: The oldest version that can execute the batch. Older members stop and report this version. Releases after 0.3.0
-    #: set it when it is needed.
+    #: The minimum version required to apply the batch. A member running an older version stops and reports the required
+    #: version. Releases after 0.3.0 set this field when necessary.
     needs: Requirement | None = None
-    #: The write id of each request (`zetcd.core.apply.fences`); empty if no request can be fenced.
+    #: The write id of each request (`zetcd.core.apply.fences`), or empty if none of the requests can be fenced.
     write_ids: bytes = b""
-    #: The fences to execute and answer after the requests. They are included only if all members have log version 3.
+    #: The fences to apply and respond to after the requests have been applied. They are included only if all members
+    #: support log version 3.
     fences: tuple[Fence, ...] = ()
 
 
 class RawProposalBatch(Message, frozen=True):
-    """A `ProposalBatch` as the gateway builds it. Each request stays in its client's validated encoding."""
+    """The variant of `ProposalBatch` built by gateways. It reuses each client request's validated bytes."""
 
     origin: Origin
     batch_id: RequestID
@@ -214,20 +233,20 @@ class RawProposalBatch(Message, frozen=True):
 
 
 class ApplyResults(Message, frozen=True, tag=177):
-    """apply → the origin of a batch: one encoded response for each request, in order."""
+    """apply → the origin of a batch: delivers one encoded response per request, in request order."""
 
     batch_id: RequestID
     #: The encoded responses. Each is a `UnaryResponse`, or an `ErrorBody` if its position is listed in ``errors``.
     bodies: tuple[msgspec.Raw, ...]
-    #: Positions in ``bodies`` that are errors, ascending.
+    #: The positions of the error responses in ``bodies``, in ascending order.
     errors: tuple[int, ...] = ()
 
 
 class LeaderRequest(Message, frozen=True, tag=178):
-    """gateway → raft: questions that only the leader's lessor may answer (keep-alive, time-to-live)."""
+    """gateway → raft: carries keep-alive and time-to-live requests, which only the leader's lessor can serve."""
 
     request_id: RequestID
-    #: Encoded ``tuple[LeaseKeepAliveRequest | LeaseTimeToLiveRequest, ...]``.
+    #: An encoded ``tuple[LeaseKeepAliveRequest | LeaseTimeToLiveRequest, ...]``.
     body: bytes
     #: The users who made the requests; see `ProposalBatch`.
     callers: tuple[Caller, ...] = ()
@@ -235,12 +254,16 @@ class LeaderRequest(Message, frozen=True, tag=178):
 
 
 class LeaderQuery(Message, frozen=True, tag=179):
-    """Carries lease queries to the leader's raft actor, and on to its apply actor once leadership is confirmed."""
+    """Forwards lease queries to the leader.
+
+    The leader's raft actor confirms its leadership and then passes the queries to its apply actor.
+    """
 
     origin: Origin
     request_id: RequestID
     body: bytes
-    #: The apply actor answers only after it has applied this index, and only if the member is the leader of ``term``.
+    #: The index that the apply actor must reach before responding. The actor responds only if the member is the leader
+    #: in ``term``.
     read_index: Index = 0
     term: Term = 0
     #: The users who made the requests; see `ProposalBatch`.
@@ -249,52 +272,56 @@ class LeaderQuery(Message, frozen=True, tag=179):
 
 
 class LeaderAnswer(Message, frozen=True, tag=180):
-    """Answers `LeaderQuery` (leader's apply → raft → origin's raft → gateway)."""
+    """The response to `LeaderQuery` (leader's apply → raft → origin's raft → gateway)."""
 
     origin: Origin
     request_id: RequestID
-    #: An encoded ``tuple[Raw, ...]`` with one response or `ErrorBody` for each query. If ``error`` is set, the body is
-    #: either empty, or has nil for each query that a long-running entry left unanswered.
+    #: An encoded ``tuple[Raw, ...]`` with one response or `ErrorBody` per query. If ``error`` is set, the body either
+    #: is empty or contains nil for each query that could not be served because of a long-running entry.
     body: bytes
-    #: The `zetcd.errors` number if the whole request failed, or else 0.
+    #: The error number from `zetcd.errors` if the request failed as a whole, and 0 otherwise.
     error: int = 0
 
 
 class LeaderInfo(Message, frozen=True, tag=181):
-    """raft → every actor of the node: announces the current leader, on every change and on `Hello`."""
+    """raft → all actors on the node, on `Hello` and after every change: announces the current leader."""
 
     term: Term
     #: The leader's id, or 0 if no leader is known.
     leader: NodeID
     role: Role
     is_learner: bool = False
-    #: While there is no leader, the names of the members that this one is waiting for. Gateways are told of changes.
+    #: The names of the peers that this member is waiting for while the cluster has no leader. Gateways are notified
+    #: when the list changes.
     missing: tuple[str, ...] = ()
-    #: Whether the member has a new log and may not vote yet. Gateways are notified when this field or any of the
-    #: following fields changes.
+    #: Whether the member has started with a new log and is not yet allowed to vote. Gateways are notified when this
+    #: field or any later field changes.
     is_recovering: bool = False
-    #: The index that the store must reach before it serves clients. It is None while the raft actor is starting or the
-    #: log is catching up.
+    #: The log index that the store must reach before the member can serve clients. It is None while the raft actor is
+    #: starting or the log is catching up.
     serves_from: Index | None = 0
-    #: The reason why clients must not be served from this log, or empty if they may be.
+    #: The reason why this member's log must not be used to serve clients, or empty if it can be used.
     contradiction: str = ""
 
 
 class TransferLeader(Message, frozen=True, tag=182):
-    """gateway or supervisor → raft: transfer leadership. A ``target_id`` of 0 selects the most up-to-date voter."""
+    """gateway or supervisor → raft: requests a leadership transfer.
+
+    A ``target_id`` of 0 selects the most up-to-date voter.
+    """
 
     target_id: NodeID = 0
 
 
 class RaftStatusRequest(Message, frozen=True, tag=183):
-    """any actor → raft: asks for a `RaftStatus`."""
+    """any actor → raft: requests a `RaftStatus`."""
 
     request_id: RequestID
     wants_view: bool = False
 
 
 class RaftStatus(Message, frozen=True, tag=184):
-    """raft → the actor that asked: answers `RaftStatusRequest`."""
+    """raft → the requesting actor: the response to `RaftStatusRequest`."""
 
     request_id: RequestID
     node_id: NodeID
@@ -304,7 +331,8 @@ class RaftStatus(Message, frozen=True, tag=184):
     committed: Index
     applied: Index
     last_index: Index
-    #: (peer id, match index, recently active) of each other member. It is empty unless this member is the leader.
+    #: A (peer id, match index, recently active) tuple for each peer. The list is empty unless this member is the
+    #: leader.
     progress: tuple[tuple[NodeID, Index, bool], ...] = ()
     is_learner: bool = False
     #: The cluster view, or None if it was not requested.

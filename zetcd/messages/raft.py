@@ -1,15 +1,15 @@
-"""Messages between raft cores, and the log entries on which the cores agree.
+"""Defines the messages that Raft cores exchange and the log entries that they replicate.
 
-Every peer message names its ``sender``, its receiver ``to`` and the sender's ``term``. Raft tolerates lost,
-duplicated and reordered messages, with one exception: the proposals of a duplicated `ForwardProposal` would be
-appended twice. Links over TCP may lose frames, but never repeat one.
+Every peer message includes the ``sender``, the recipient (``to``) and the sender's ``term``. Raft tolerates lost,
+duplicated and reordered messages, with one exception: if a `ForwardProposal` were duplicated, its proposals would be
+appended twice. The TCP peer links can lose frames but never duplicate them.
 
-``stamp`` is the id of the sender's history, or the id of its log if the history has no id yet. Releases 0.1.0 and 0.2.0
-leave it 0. See `zetcd.core.raft.history`.
+The ``stamp`` field contains the sender's history id, or its log id if no history id has been assigned yet. Releases
+0.1.0 and 0.2.0 leave this field set to 0. See `zetcd.core.raft.history`.
 
-``counts_since`` is the index from which the sender's log has counted towards quorums. It is 0 if the sender is
-recovering, or runs a release before 0.4.0. ``known`` is the sender's knowledge of the members' logs. See
-`zetcd.core.raft.old_logs`.
+The ``counts_since`` field is the index at which the sender's log started to count toward the quorum. It is 0 if the
+sender is recovering or is running a release older than 0.4.0. The ``known`` field contains the information that the
+sender has about each member's log. See `zetcd.core.raft.old_logs`.
 """
 
 from __future__ import annotations
@@ -20,12 +20,12 @@ from typing import Final
 from zetcd.common.scalars import Index, NodeID, Term
 from zetcd.messages.base import Message
 
-#: Term of the entries with which a cluster is bootstrapped. No leader ever has this term.
+#: The term assigned to the entries that bootstrap a cluster. No leader is ever elected in this term.
 FOUNDING_TERM: Final[Term] = 1
 
 
 class EntryType(IntEnum):
-    """The type of a log entry's data."""
+    """The type of data that a log entry contains."""
 
     #: ``data`` is an opaque payload for the apply actor. It is empty in a new leader's no-op entry (Raft §8).
     NORMAL = 0
@@ -34,42 +34,47 @@ class EntryType(IntEnum):
 
 
 class LogEntry(Message, frozen=True):
-    """One slot of the replicated log."""
+    """A single entry in the replicated log."""
 
     type: EntryType
     term: Term
     index: Index
-    #: Opaque to raft. Empty in the no-op entry of a new leader.
+    #: The payload, which is opaque to Raft. It is empty in a new leader's no-op entry.
     data: bytes = b""
 
 
 class HardState(Message, frozen=True):
-    """Raft state that must be durable before any answer that depends on it is sent (Raft §5, Figure 2)."""
+    """Raft state that must be persisted before sending any response that depends on it (Raft §5, Figure 2)."""
 
     term: Term = 0
-    #: The candidate voted for in ``term``, or 0 if there is none.
+    #: The candidate that this member voted for in ``term``, or 0 if it has not voted.
     vote: NodeID = 0
-    #: Highest index known to be committed; only a hint, safe to lose.
+    #: The highest index known to be committed. This is only a hint and can safely be lost.
     commit: Index = 0
 
 
 class Life(Message, frozen=True):
-    """The durable identity of a member's log, and whether it counts towards quorums (`zetcd.core.raft.recovery`)."""
+    """The persistent identity of a member's log, and whether that log counts toward the quorum.
 
-    #: A random id, chosen when the log was created; 0 if version 0.1.0 created the log.
+    See `zetcd.core.raft.recovery`.
+    """
+
+    #: A random id generated when the log was created, or 0 if the log was created by version 0.1.0.
     id: int = 0
-    #: Whether the member is recovering. It may not vote, because this log may lack promises made with an earlier log.
+    #: Whether the member is recovering. A recovering member must not vote, because its current log may be missing votes
+    #: or acknowledged entries from an earlier log.
     is_mute: bool = False
-    #: The logs that bootstrapped the cluster together with this one, as pairs of member id and log id.
+    #: A (member id, log id) pair for each founder that bootstrapped the cluster together with this member.
     founders: tuple[tuple[NodeID, int], ...] = ()
-    #: Revision of the backup with which this log began, or 0 if it began with an empty store.
+    #: The revision of the backup that was restored when this log was created, or 0 if the member started with an empty
+    #: store.
     restored_revision: int = 0
 
 
 class HistoryOrigin(IntEnum):
-    """How a history began."""
+    """Describes how a cluster history was started."""
 
-    #: Version 0.1.0 or 0.2.0 started the history, and did not record how.
+    #: The history was started by version 0.1.0 or 0.2.0, which did not record its origin.
     UPGRADED = 0
     #: The cluster was bootstrapped with an empty store.
     FOUNDED = 1
@@ -80,44 +85,48 @@ class HistoryOrigin(IntEnum):
 
 
 class History(Message, frozen=True):
-    """A lineage of data, which begins when a cluster is bootstrapped, restored, imported or forced.
+    """A lineage of data that starts when a cluster is bootstrapped, restored, imported or forcibly recreated.
 
     See `zetcd.core.raft.history`.
     """
 
-    #: A random 64-bit id; 0 until a leader has chosen it.
+    #: A random 64-bit id, or 0 if a leader has not assigned one yet.
     id: int = 0
     origin: HistoryOrigin = HistoryOrigin.UPGRADED
-    #: When the history began, in milliseconds since 1970, or 0 if unknown.
+    #: The time at which the history started, in milliseconds since the Unix epoch, or 0 if unknown.
     began_ms: int = 0
-    #: The id of the history from which this one was made, or 0 if there is none or it is unknown.
+    #: The id of the history that this history was derived from, or 0 if there is no known parent.
     parent: int = 0
-    #: The last index that a forced history shares with its parent.
+    #: The last log index shared with the parent history, if this history was created by forcing a new cluster.
     fork_index: Index = 0
-    #: SHA-256 of the initial content of a restored or imported history.
+    #: The SHA-256 digest of the initial data, if the history was started by a restore or an import.
     digest: bytes = b""
-    #: The term in which the id was chosen.
+    #: The term in which the history id was assigned.
     term: Term = 0
-    #: Pairs of member id and log id. Until ``id`` is chosen, they list the founders. Afterwards, they list the members
-    #: that existed when it was chosen.
+    #: A list of (member id, log id) pairs. Before ``id`` is assigned, the list contains the founders. After that, it
+    #: contains the members at the time of the assignment.
     logs: tuple[tuple[NodeID, int], ...] = ()
 
 
 class TermStart(Message, frozen=True):
-    """The first entry of a term, and the leader that wrote it (`zetcd.core.raft.divergence`)."""
+    """Identifies the first entry in a term and the leader that wrote it (`zetcd.core.raft.divergence`)."""
 
     term: Term
     index: Index
-    #: A random id, chosen when the leader's node started.
+    #: The random id that was generated when the leader's node started.
     start_id: int
 
 
 class KnownLogs(Message, frozen=True):
-    """A member's knowledge of all members' logs in its history (`zetcd.core.raft.old_logs`)."""
+    """The information that a member has about every member's log in the same cluster history.
 
-    #: Pairs of member id and index. A member's log is outdated if it began to count towards quorums before that index.
+    See `zetcd.core.raft.old_logs`.
+    """
+
+    #: A list of (member id, index) pairs. A member's log is outdated if it started to count toward the quorum before
+    #: the listed index.
     admitted: tuple[tuple[NodeID, Index], ...] = ()
-    #: For each member, the index of a committed entry that is known to have reached its disk.
+    #: For each member, the index of a committed entry that the member is known to have persisted.
     acknowledged: tuple[tuple[NodeID, Index], ...] = ()
     #: The first entry of each recent term in this member's log, in ascending order.
     terms: tuple[TermStart, ...] = ()
@@ -127,27 +136,28 @@ class Divergence(Message, frozen=True):
     """Records that a member's committed entries differ from its leader's (`zetcd.core.raft.divergence`)."""
 
     leader: NodeID
-    #: The logs differ at this index, or before.
+    #: An upper bound on the first index at which the two logs differ.
     index: Index
     #: The member's commit index.
     commit: Index
 
 
 class Greeting(Message, frozen=True, tag=149):
-    """Identifies the sender's history, so that the receiver can decide whether to accept its messages."""
+    """Identifies the sender's cluster history so that the receiver can decide whether to accept its messages."""
 
     sender: NodeID
     to: NodeID
-    #: Always 0, because terms of different histories cannot be compared.
+    #: Always 0, because terms from different histories are not comparable.
     term: Term
     history: History
-    #: The sender's `Life.id`, or its member id if version 0.1.0 created the log.
+    #: The sender's `Life.id`, or its member id if its log was created by version 0.1.0.
     log_id: int
     #: The sender's commit index.
     commit: Index = 0
-    #: Whether the sender may join any history, because its log is new and has at most the bootstrap entries.
+    #: Whether the sender's log is new and contains nothing beyond the bootstrap entries. If so, the sender can join any
+    #: history.
     is_empty: bool = False
-    #: Whether the sender's log contains an entry that a leader wrote.
+    #: Whether the sender's log contains at least one entry written by a leader.
     has_begun: bool = False
     #: Whether the receiver is in the sender's member list.
     lists_receiver: bool = False
@@ -156,33 +166,33 @@ class Greeting(Message, frozen=True, tag=149):
 
 
 class HistoryState(Message, frozen=True):
-    """The history state that a member stores beside its log."""
+    """The cluster history information that a member persists alongside its log."""
 
     history: History = History()
-    #: The greeting received from an older history that includes this member. If it is set, a member with an empty log
-    #: does not bootstrap a cluster, and a member that has already done so stops.
+    #: A greeting received from an older cluster history that lists this node as a member. When it is set, a member with
+    #: an empty log will not bootstrap a new cluster, and a member that has already bootstrapped one shuts down.
     older: Greeting | None = None
-    #: The ids of the histories that an operator has dismissed. They are never recorded as ``older``.
+    #: The ids of the histories that an administrator has dismissed. These histories are never recorded in ``older``.
     dismissed: tuple[int, ...] = ()
-    #: The index from which this log counts towards quorums. It is 0 if the log does not count, or if only releases
-    #: before 0.4.0 have used it.
+    #: The index at which this log started to count toward the quorum. It is 0 if the log does not count, or has only
+    #: been used by releases older than 0.4.0.
     counts_since: Index = 0
-    #: Whether another member has seen a newer log of this member. If so, this member is recovering, regardless of its
-    #: `Life`.
+    #: Whether a peer has seen this member running with a newer log. If so, this member is treated as recovering,
+    #: regardless of its `Life` record.
     is_outdated: bool = False
     known: KnownLogs = KnownLogs()
     divergence: Divergence | None = None
 
 
 class ConfState(Message, frozen=True):
-    """The cluster's membership as of some log index. Both tuples are sorted."""
+    """The cluster membership as of a particular log index. Both tuples are sorted."""
 
     voters: tuple[NodeID, ...] = ()
     learners: tuple[NodeID, ...] = ()
 
 
 class ConfChangeType(IntEnum):
-    """The single-member changes of the Raft thesis, section 4.2."""
+    """The types of single-member configuration change, as described in section 4.2 of the Raft thesis."""
 
     ADD_NODE = 0
     REMOVE_NODE = 1
@@ -191,15 +201,16 @@ class ConfChangeType(IntEnum):
 
 
 class ConfChange(Message, frozen=True):
-    """Changes one member; travels as the data of a CONF_CHANGE entry."""
+    """A membership change that affects a single member. It is the payload of a CONF_CHANGE entry."""
 
     type: ConfChangeType
     node_id: NodeID
-    #: An encoded `zetcd.messages.cluster.Member`. The raft core does not read it, and the apply actor stores it.
+    #: An encoded `zetcd.messages.cluster.Member`. It is opaque to the Raft core and is stored by the apply actor.
     context: bytes = b""
-    #: Identifies the proposal to its proposer. It is 0 if nobody waits for the result.
+    #: The id that the proposer uses to match the result to its request, or 0 if no proposer is waiting for the result.
     request_id: int = 0
-    #: The encoded `zetcd.messages.node.Origin` of the waiting proposer, if any. It is opaque to raft.
+    #: The encoded `zetcd.messages.node.Origin` of the proposer that is waiting for the result, if any. It is opaque to
+    #: Raft.
     origin: bytes = b""
 
 
@@ -212,9 +223,9 @@ class SnapshotMetadata(Message, frozen=True):
 
 
 class PreVote(Message, frozen=True, tag=131):
-    """Asks whether an election at ``term`` could be won (thesis §9.6).
+    """Checks whether the sender could win an election in ``term`` (thesis §9.6).
 
-    Does not change the receiver's term. ``term`` is the term the sender *would* campaign in.
+    A pre-vote does not change the receiver's term. The ``term`` field is the term in which the sender *would* campaign.
     """
 
     sender: NodeID
@@ -228,24 +239,24 @@ class PreVote(Message, frozen=True, tag=131):
 
 
 class PreVoteResp(Message, frozen=True, tag=132):
-    """Answers `PreVote`. A grant echoes the requested term, and a refusal carries the voter's own term."""
+    """The response to `PreVote`. It carries the requested term if granted, or the voter's own term if rejected."""
 
     sender: NodeID
     to: NodeID
     term: Term
     rejected: bool = False
-    #: The sender's commit index, if it refuses the vote.
+    #: The sender's commit index. It is set only when the vote is rejected.
     commit: Index = 0
     #: The term of the entry at ``commit``.
     commit_term: Term = 0
-    #: Whether the sender is recovering (see `Life`); set in a refusal.
+    #: Whether the sender is recovering (see `Life`). It is set only when the vote is rejected.
     is_mute: bool = False
     stamp: int = 0
     counts_since: Index = 0
 
 
 class Vote(Message, frozen=True, tag=133):
-    """Asks for a vote in ``term`` (Raft §5.2)."""
+    """Requests a vote in ``term`` (Raft §5.2)."""
 
     sender: NodeID
     to: NodeID
@@ -261,26 +272,26 @@ class Vote(Message, frozen=True, tag=133):
 
 
 class VoteResp(Message, frozen=True, tag=134):
-    """Answers `Vote`. It is sent only after the vote is durable."""
+    """The response to `Vote`. It is sent only after the vote has been persisted."""
 
     sender: NodeID
     to: NodeID
     term: Term
     rejected: bool = False
-    #: The sender's commit index, if it refuses the vote.
+    #: The sender's commit index. It is set only when the vote is rejected.
     commit: Index = 0
     #: The term of the entry at ``commit``.
     commit_term: Term = 0
-    #: Whether the sender is recovering (see `Life`); set in a refusal.
+    #: Whether the sender is recovering (see `Life`). It is set only when the vote is rejected.
     is_mute: bool = False
     stamp: int = 0
     counts_since: Index = 0
 
 
 class Append(Message, frozen=True, tag=135):
-    """Replicates the entries after ``(prev_index, prev_term)`` (Raft §5.3).
+    """Replicates the log entries that follow ``(prev_index, prev_term)`` (Raft §5.3).
 
-    A message without entries is a probe or a commit update.
+    An append with no entries is used to probe a follower or to update its commit index.
     """
 
     sender: NodeID
@@ -290,9 +301,9 @@ class Append(Message, frozen=True, tag=135):
     prev_term: Term
     commit: Index
     entries: tuple[LogEntry, ...] = ()
-    #: Whether the message only updates the commit index of a peer that has answered all earlier appends. The peer then
-    #: responds only if the logs disagree. For each commit, this saves a turn of the follower's wal actor and of the
-    #: leader.
+    #: Whether this message is only a commit index update for a peer that has responded to all previous appends. In that
+    #: case, the peer responds only if the logs do not match. This saves one event loop iteration per commit on both the
+    #: leader and the follower's wal actor.
     is_news: bool = False
     stamp: int = 0
     counts_since: Index = 0
@@ -300,15 +311,16 @@ class Append(Message, frozen=True, tag=135):
 
 
 class AppendResp(Message, frozen=True, tag=136):
-    """Answers `Append` and `InstallSnapshot`. It is sent only after the accepted entries are durable."""
+    """The response to `Append` and `InstallSnapshot`, sent only after the accepted entries have been persisted."""
 
     sender: NodeID
     to: NodeID
     term: Term
-    #: The last matching index if the append was accepted; otherwise the ``prev_index`` that did not match.
+    #: The last matching index if the append was accepted, or the mismatched ``prev_index`` if it was rejected.
     index: Index
     rejected: bool = False
-    #: In a rejection, the position where the logs may match, which lets the leader skip whole terms (Raft §5.3).
+    #: If the append was rejected, a position at which the logs might match. The leader uses this hint to skip entire
+    #: terms (Raft §5.3).
     hint_index: Index = 0
     hint_term: Term = 0
     stamp: int = 0
@@ -316,20 +328,21 @@ class AppendResp(Message, frozen=True, tag=136):
 
 
 class Heartbeat(Message, frozen=True, tag=137):
-    """Maintains leadership and confirms reads. It carries no entries, and never waits for a disk."""
+    """Maintains leadership and confirms reads. Heartbeats carry no entries and never wait for disk I/O."""
 
     sender: NodeID
     to: NodeID
     term: Term
-    #: ``min(match_index, committed)``, which is safe even if this message overtakes an `Append`.
+    #: Set to ``min(match_index, committed)``, so that it is safe for this message to arrive ahead of an earlier
+    #: `Append`.
     commit: Index
-    #: Newest ReadIndex round that this heartbeat confirms, or 0 if there is none.
+    #: The latest ReadIndex round that this heartbeat confirms, or 0 if there is none.
     read_context: int = 0
-    #: The id of a recovering log that may vote again once it has the leader's entry at ``admitted_index``, or 0 if
-    #: there is no such log.
+    #: The log id of a recovering member that is being admitted, or 0 if there is none. The member can vote again once
+    #: it has received the leader's entry at ``admitted_index``.
     admitted_life: int = 0
     admitted_index: Index = 0
-    #: Whether the sender can admit recovering members to the quorum. A leader that runs 0.1.0 cannot.
+    #: Whether the sender can admit recovering members to the quorum. Leaders running 0.1.0 do not support this.
     admits_logs: bool = False
     stamp: int = 0
     counts_since: Index = 0
@@ -337,45 +350,47 @@ class Heartbeat(Message, frozen=True, tag=137):
 
 
 class HeartbeatResp(Message, frozen=True, tag=138):
-    """Answers `Heartbeat`, echoing its ``read_context``."""
+    """The response to `Heartbeat`. It echoes the heartbeat's ``read_context``."""
 
     sender: NodeID
     to: NodeID
     term: Term
     read_context: int = 0
-    #: Whether the sender has watchers, so it wants to learn of every commit immediately.
+    #: Whether the sender has watchers and therefore needs to be notified of every commit immediately.
     is_awaited: bool = False
-    #: Whether the sender is fit to lead: its disk and its apply actor keep up.
+    #: Whether the sender is fit to become leader, meaning that its disk and apply actor are keeping up with the load.
     is_fit: bool = True
-    #: The index up to which the sender's log matches the leader's in memory, which may be ahead of a slow disk. The
-    #: leader may use it to keep sending, but never to commit. It is 0 if nothing matches beyond the acknowledged
-    #: entries. A recovering sender reports the index on its disk instead.
+    #: The last index at which the sender's in-memory log matches the leader's log. On a slow disk, these entries may
+    #: not have been persisted yet, so the leader can use this index to continue sending but never to commit. It is 0 if
+    #: there are no matching entries beyond those already acknowledged. A recovering sender reports its persisted index
+    #: instead.
     agreed_index: Index = 0
-    #: The `Life.id` of a recovering sender; 0 if the sender's log counts towards quorums.
+    #: The sender's `Life.id` if it is recovering, or 0 if its log counts toward the quorum.
     life: int = 0
     stamp: int = 0
     counts_since: Index = 0
-    #: The sender's ``leader-priority``, or 0 while the sender is unable to take over leadership quickly.
+    #: The sender's ``leader-priority`` setting, or 0 if the sender cannot currently take over as leader without delay.
     priority: int = 0
-    #: The minimum snapshot index that the sender needs to rebuild its lost store, or 0 if it needs no snapshot.
+    #: The minimum index of the snapshot that the sender needs to rebuild its lost store, or 0 if no snapshot is needed.
     wanted_snapshot: Index = 0
-    #: Whether the sender's disk is more than a heartbeat behind, and the sender limits its backlog by bytes. If so, the
-    #: appends up to ``agreed_index`` no longer count as messages in the leader's window. Releases before 0.5.0
-    #: never set it.
+    #: Whether the sender's disk is more than one heartbeat behind and the sender enforces a byte limit on its backlog.
+    #: If so, appends up to ``agreed_index`` no longer count toward the message limit of the leader's inflight window.
+    #: Releases older than 0.5.0 never set this field.
     has_backlog: bool = False
 
 
 class InstallSnapshot(Message, frozen=True, tag=139):
-    """Tells a follower that its next entries are compacted and which snapshot takes their place (Raft §7).
+    """Offers a snapshot to a follower that needs entries already removed by log compaction (Raft §7).
 
-    The bytes travel on a connection of their own; this message names the snapshot only.
+    This message only identifies the snapshot. The snapshot data is transferred over a separate connection.
     """
 
     sender: NodeID
     to: NodeID
     term: Term
     snapshot: SnapshotMetadata
-    #: The URLs from which to fetch the snapshot. The sending actor sets them, because the core does not know them.
+    #: The URLs from which the snapshot can be fetched. They are filled in by the sending actor because they are not
+    #: available to the Raft core.
     source_urls: tuple[str, ...] = ()
     stamp: int = 0
     counts_since: Index = 0
@@ -383,7 +398,7 @@ class InstallSnapshot(Message, frozen=True, tag=139):
 
 
 class TimeoutNow(Message, frozen=True, tag=140):
-    """Tells the transferee to campaign at once (thesis §3.10)."""
+    """Instructs the target of a leadership transfer to start an election immediately (thesis §3.10)."""
 
     sender: NodeID
     to: NodeID
@@ -395,34 +410,43 @@ class TimeoutNow(Message, frozen=True, tag=140):
 
 
 class ForwardProposal(Message, frozen=True, tag=141):
-    """Forwards a follower's proposals to the leader. If it is lost, they time out with an unknown outcome."""
+    """Forwards a follower's proposals to the leader.
+
+    If this message is lost, the proposals time out with an unknown outcome.
+    """
 
     sender: NodeID
     to: NodeID
     term: Term
-    #: Pairs of entry type and data, in order.
+    #: The proposals in order, as (entry type, data) pairs.
     proposals: tuple[tuple[EntryType, bytes], ...]
     stamp: int = 0
     counts_since: Index = 0
 
 
 class ForwardReadIndex(Message, frozen=True, tag=142):
-    """A follower asks the leader for a read index; ``context`` is unique per (sender, incarnation, round)."""
+    """Sent by a follower to request a read index from the leader.
+
+    ``context`` is unique for each combination of sender, incarnation and round.
+    """
 
     sender: NodeID
     to: NodeID
-    #: The sender's term when it asked. Safety depends on it if ``acknowledges`` is set.
+    #: The sender's term at the time of the request. This value is safety-critical when ``acknowledges`` is set.
     term: Term
     context: int
-    #: Whether the message also counts as a heartbeat response, because the sender still followed this leader after the
-    #: reads arrived.
+    #: Whether this message also counts as a heartbeat response. If set, the sender was still following this leader
+    #: after it received the read requests.
     acknowledges: bool = False
     stamp: int = 0
     counts_since: Index = 0
 
 
 class ReadIndexResp(Message, frozen=True, tag=143):
-    """Answers `ForwardReadIndex`. If ``rejected``, the index was not confirmed and the follower must ask again."""
+    """The response to `ForwardReadIndex`.
+
+    If ``rejected`` is set, the read index was not confirmed and the follower must retry.
+    """
 
     sender: NodeID
     to: NodeID
@@ -435,7 +459,7 @@ class ReadIndexResp(Message, frozen=True, tag=143):
 
 
 class ForwardTransfer(Message, frozen=True, tag=144):
-    """A follower hands a leadership transfer request to the leader."""
+    """Forwards a leadership transfer request from a follower to the leader."""
 
     sender: NodeID
     to: NodeID
@@ -446,7 +470,7 @@ class ForwardTransfer(Message, frozen=True, tag=144):
 
 
 class SnapshotFailed(Message, frozen=True, tag=146):
-    """Reports that a follower could not fetch the offered snapshot at ``index``, or found it damaged."""
+    """Reports that a follower failed to fetch the snapshot offered at ``index``, or that the snapshot was damaged."""
 
     sender: NodeID
     to: NodeID
@@ -457,41 +481,45 @@ class SnapshotFailed(Message, frozen=True, tag=146):
 
 
 class FounderQuery(Message, frozen=True, tag=147):
-    """Asks another founder to accept a new log as the sender's first log (`zetcd.core.raft.recovery`).
+    """Requests that another founder accept a new log as the sender's initial log (`zetcd.core.raft.recovery`).
 
-    Version 0.1.0 does not know this message, and drops it with a warning.
+    Version 0.1.0 does not recognize this message and drops it with a warning.
     """
 
     sender: NodeID
     to: NodeID
-    #: Always 0, because the query is independent of terms.
+    #: Always 0, because this query is not tied to any term.
     term: Term
     #: The `Life.id` of the sender's log.
     life: int
-    #: The sender's `Life.restored_revision`. All founders must begin with the same store.
+    #: The sender's `Life.restored_revision`. All founders must start with the same store contents.
     restored_revision: int = 0
-    #: The sender's `History.digest`; empty if the sender was not restored, or was restored by an old version.
+    #: The sender's `History.digest`. It is empty if the sender was never restored, or if an older version performed the
+    #: restore.
     digest: bytes = b""
 
 
 class FounderAnswer(Message, frozen=True, tag=148):
-    """Answers `FounderQuery`."""
+    """The response to `FounderQuery`."""
 
     sender: NodeID
     to: NodeID
-    #: Always 0.
+    #: Always 0, because this response is not tied to any term.
     term: Term
-    #: `Life.id` of the sender's log.
+    #: The `Life.id` of the sender's log.
     life: int
-    #: The accepted log id. It is 0 if the sender already knows a different log of that member, or predates log ids.
+    #: The log id that was accepted. It is 0 if the sender has already recorded a different log for the requesting
+    #: member, or if the sender predates log ids.
     accepted_life: int
 
 
 class StorageAppendResp(Message, frozen=True, tag=145):
-    """Tells raft that its own log is durable up to ``(index, log_term)``; attached to `StorageAppend`.
+    """Notifies the Raft core that its own log has been persisted up to ``(index, log_term)``.
 
-    ``log_term`` guards against the ABA race: entries at ``index`` may have been replaced by entries of
-    a newer term while the older write was on its way to the disk.
+    This response is attached to a `StorageAppend`.
+
+    ``log_term`` guards against an ABA race, in which the entry at ``index`` is replaced by an entry from a newer term
+    while the original write is still in flight.
     """
 
     sender: NodeID
@@ -501,7 +529,7 @@ class StorageAppendResp(Message, frozen=True, tag=145):
     #: The index of the last entry written, or 0 if this write had no entries.
     index: Index = 0
     log_term: Term = 0
-    #: Index of the snapshot this write made durable, or 0 if there is none.
+    #: The index of the snapshot persisted by this write, or 0 if there was none.
     snapshot_index: Index = 0
 
 
@@ -523,5 +551,6 @@ StampedMessage = (
     | ForwardTransfer
     | SnapshotFailed
 )
-#: Messages between raft cores, and `StorageAppendResp`, which a core sends to itself through the wal actor.
+#: All messages exchanged between Raft cores, plus `StorageAppendResp`, which a core sends to itself through the wal
+#: actor.
 PeerMessage = StampedMessage | FounderQuery | FounderAnswer | Greeting | StorageAppendResp

@@ -1,4 +1,4 @@
-"""The data that a member can still recover, reported while there is no leader (`zetcd.health.survivor`)."""
+"""Describes a member's recoverable data, as reported while there is no leader (`zetcd.health.survivor`)."""
 
 from __future__ import annotations
 
@@ -8,16 +8,20 @@ from zetcd.common.scalars import Index, Term
 
 
 class Recoverable(msgspec.Struct, frozen=True):
-    """The entries that would survive ``force-new-cluster`` on this member. It is encoded as a map, for JSON."""
+    """Describes the entries that would be preserved if ``force-new-cluster`` were used on this member.
 
-    #: Index and term of the last entry that the member can recover; 0 if it has nothing.
+    This struct is encoded as a map so that it can be used in JSON output.
+    """
+
+    #: The index and term of the last entry that the member can recover, or 0 if nothing is recoverable.
     index: Index = 0
     term: Term = 0
     #: The index of the last recoverable entry that is known to be committed.
     committed: Index = 0
-    #: Number of later committed entries that the member once had, and can no longer recover.
+    #: The number of committed entries that the member has lost beyond its last recoverable entry.
     lost_entries: int = 0
-    #: Whether the member has an intact log, may vote, and can recover without any file that was set aside.
+    #: Whether the member's log is intact, the member is allowed to vote, and recovery does not depend on any file that
+    #: was moved aside.
     is_intact: bool = False
-    #: The kinds of files that the recovery reads, in order; values of `zetcd.health.survivor.Source`.
+    #: The types of file that recovery would read, in order, as `zetcd.health.survivor.Source` values.
     sources: tuple[str, ...] = ()

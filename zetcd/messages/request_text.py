@@ -1,11 +1,11 @@
-"""Formats a request for a log as etcd does: with its keys, but never with their values.
+"""Formats requests for logging in the same way as etcd, showing keys but never values.
 
     >>> from zetcd.messages.kv import PutRequest
     >>> request_text(PutRequest(b"a", b"secret", lease=7))
     'key:"a" value_size:6 lease:7'
 
-Passwords, their hashes, keys and tokens are left out altogether. Control characters of keys are escaped, so a
-client cannot forge a log line.
+Passwords, password hashes, secret keys and tokens are omitted entirely. Control characters in keys are escaped so that
+clients cannot forge log lines.
 """
 
 from __future__ import annotations
@@ -21,11 +21,11 @@ from msgspec.structs import fields
 from zetcd.messages.base import SECRET_FIELDS, Message
 from zetcd.messages.kv import Compare, CompareTarget, KeyValue
 
-#: The maximum number of characters that are shown of one key.
+#: The maximum number of characters to show for each key.
 _KEY_MAX: Final = 256
-#: The maximum number of characters in the whole text, because a request may be megabytes long.
+#: The maximum length of the formatted request, in characters. The request itself can be several megabytes in size.
 _TEXT_MAX: Final = 4_000
-#: The field name of a comparison's operand, by target.
+#: Maps each comparison target to the field name used for its operand.
 _TARGETS: Final = {
     CompareTarget.VERSION: "version",
     CompareTarget.CREATE: "create_revision",
@@ -43,20 +43,20 @@ _ESCAPES: Final = {
 
 
 def request_text(request: Message) -> str:
-    """Format a request without its values."""
+    """Format a request for logging, omitting any values."""
     parts: list[str] = []
     length = 0
     for part in _fields(request):
         parts.append(part)
         length += len(part)
         if length > _TEXT_MAX:
-            # Stop early, because a transaction may hold a hundred thousand operations.
+            # Stop early, since a transaction can contain a hundred thousand operations.
             return f"{''.join(parts)[:_TEXT_MAX]}..."
     return "".join(parts)
 
 
 def operation_name(request: Message) -> str:
-    """Return etcd's log name for a request, such as ``put``, ``delete_range`` or ``lease_grant``."""
+    """Return the name that etcd logs for a request, such as ``put``, ``delete_range`` or ``lease_grant``."""
     name = type(request).__name__.removesuffix("Request")
     return re.sub(r"(?<=[a-z])(?=[A-Z])", "_", name).lower()
 
@@ -125,6 +125,6 @@ def printable(text: str) -> str:
 
 
 def escaped(data: bytes) -> str:
-    """Return client input as a single line of text, truncated if it is long."""
+    """Escape client input so that it prints on a single line, and truncate it if it is too long."""
     text = data[:_KEY_MAX].decode("latin-1").translate(_ESCAPES)
     return text if len(data) <= _KEY_MAX else f"{text}..."

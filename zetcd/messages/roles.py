@@ -1,4 +1,4 @@
-"""The roles of actors and members, and the `Hello` message with which actors announce themselves."""
+"""Defines actor roles, Raft roles, and the `Hello` message that actors use to announce themselves."""
 
 from __future__ import annotations
 
@@ -8,7 +8,7 @@ from zetcd.messages.base import Message
 
 
 class ActorRole(IntEnum):
-    """The kind of an actor process. The role and the instance number form its address within the node."""
+    """The type of an actor process. An actor is addressed within its node by its role and instance number."""
 
     SUPERVISOR = 0
     RAFT = 1
@@ -24,7 +24,7 @@ class ActorRole(IntEnum):
 
 
 class Role(IntEnum):
-    """Raft role of a member."""
+    """A member's Raft role."""
 
     FOLLOWER = 0
     PRE_CANDIDATE = 1
@@ -33,8 +33,8 @@ class Role(IntEnum):
 
 
 class Hello(Message, frozen=True, tag=170):
-    """Any actor → each neighbour, when it starts or learns of the neighbour's new incarnation.
+    """Any actor → each neighbour: sent on startup and whenever the neighbour is found to have restarted.
 
-    The envelope identifies the sender. A new incarnation has lost everything that was sent to its predecessor, so
-    the receiver starts to resync with it.
+    The sender is identified by the envelope. A restarted actor has lost all messages sent to its previous incarnation,
+    so the receiver responds by starting a resync.
     """

@@ -1,4 +1,4 @@
-"""Messages between the gateways and the password and audit actors."""
+"""Messages that the gateways exchange with the password and audit actors."""
 
 from __future__ import annotations
 
@@ -7,35 +7,37 @@ from zetcd.messages.base import ConfidentialMessage, Message
 
 
 class PasswordCheck(ConfidentialMessage, frozen=True, tag=242):
-    """gateway → password: does this password match the hash? Answered by `PasswordChecked`."""
+    """gateway → password: checks a password against a hash. The response is `PasswordChecked`."""
 
-    #: An id that is unique within the sender's incarnation.
+    #: The request id, which is unique within the sender's current incarnation.
     request_id: RequestID
-    #: The user's name. Only a few checks may wait for one name at a time.
+    #: The user name. Only a small number of checks can be queued for the same user at one time.
     user: str
     #: Secret: the password to check.
     password: str
-    #: Secret: the stored hash. If it is empty, no password matches, but the check takes as long as usual.
+    #: Secret: the stored password hash. An empty hash does not match any password, but the check still takes the usual
+    #: amount of time.
     password_hash: bytes
-    #: Time on the machine's monotonic clock after which nobody waits for the answer.
+    #: The time, on the machine's monotonic clock, after which the response is no longer needed.
     deadline: float
-    #: The client's address without its port. Addresses are served in turn.
+    #: The client's address, without the port. Checks from different addresses are processed in round-robin order.
     client: str = ""
 
 
 class PasswordChecked(Message, frozen=True, tag=243):
-    """password → gateway: answers `PasswordCheck`."""
+    """password → gateway: the response to `PasswordCheck`."""
 
     request_id: RequestID
     is_right: bool = False
-    #: The `zetcd.errors` number that explains why the password was not checked, or 0 if it was checked.
+    #: The error number from `zetcd.errors` if the password could not be checked, and 0 otherwise.
     error: int = 0
 
 
 class PasswordHash(ConfidentialMessage, frozen=True, tag=244):
-    """gateway → password: hash this new password for storage. Answered by `PasswordHashed`."""
+    """gateway → password: hashes a new password for storage. The response is `PasswordHashed`."""
 
-    #: An id that is unique within the sender's incarnation. `PasswordCheck` draws from the same ids.
+    #: The request id, which is unique within the sender's current incarnation. The id space is shared with
+    #: `PasswordCheck`.
     request_id: RequestID
     #: Secret: the password to hash.
     password: str
@@ -44,7 +46,7 @@ class PasswordHash(ConfidentialMessage, frozen=True, tag=244):
 
 
 class PasswordHashed(ConfidentialMessage, frozen=True, tag=245):
-    """password → gateway: answers `PasswordHash`."""
+    """password → gateway: the response to `PasswordHash`."""
 
     request_id: RequestID
     #: Secret: the resulting hash.
@@ -54,15 +56,15 @@ class PasswordHashed(ConfidentialMessage, frozen=True, tag=245):
 
 
 class AuditLines(Message, frozen=True, tag=246):
-    """gateway → audit: write these lines. The gateway sends no more until `AuditWritten` answers."""
+    """gateway → audit: submits lines to the audit log. The gateway waits for `AuditWritten` before sending more."""
 
     count: int
-    #: One or more complete lines of the audit log.
+    #: One or more complete audit log lines.
     lines: bytes
 
 
 class AuditWritten(Message, frozen=True, tag=247):
-    """audit → gateway: answers `AuditLines`, whether or not the lines were written."""
+    """audit → gateway: the response to `AuditLines`, sent whether or not the write succeeded."""
 
     #: Whether the write failed, in which case none of the lines was written.
     has_failed: bool = False

@@ -1,8 +1,8 @@
-"""Messages for creating checkpoints, marking them in the log, and sending them to a peer.
+"""Messages for creating checkpoints, recording them in the log, and transferring them to peers.
 
-A checkpoint is a file that holds the whole state machine at one applied index. It becomes valid once the log has a
-durable record of it, which is called its mark. A lagging peer fetches the same file as a snapshot (Raft §7). The
-transfer uses a separate connection, so that heartbeats never wait for it.
+A checkpoint is a file that contains the entire state machine as of a particular applied index. It becomes valid once a
+matching record, called a mark, has been persisted in the log. The same file serves as the snapshot that a lagging peer
+fetches (Raft §7). Snapshots are transferred over a separate connection so that they never block heartbeats.
 """
 
 from __future__ import annotations
@@ -15,35 +15,38 @@ from zetcd.messages.raft import InstallSnapshot, SnapshotMetadata
 
 
 class LogSize(Message, frozen=True, tag=220):
-    """wal → snapshot, at intervals: reports how much of the log a restart would have to replay."""
+    """wal → snapshot, periodically: reports how much of the log would have to be replayed after a restart."""
 
-    #: Last durable index.
+    #: The index of the last persisted entry.
     last_index: Index
-    #: Index of the newest checkpoint mark, or 0 if there is none.
+    #: The index of the latest checkpoint mark, or 0 if there is none.
     marked_index: Index
-    #: The size of the log after ``marked_index``.
+    #: The number of bytes in the log after ``marked_index``.
     bytes_since_mark: int
-    #: During a downgrade, the lowest index at which a checkpoint is needed. Earlier checkpoints must be deleted. It is
-    #: 0 if there is no downgrade.
+    #: During a downgrade, a checkpoint is required at or after this index, and all earlier checkpoints must be deleted.
+    #: The value is 0 if no downgrade is in progress.
     checkpoint_floor: Index = 0
-    #: The name of each segment, and the offset up to which it has been written.
+    #: The name and current write offset of each log segment.
     segments: tuple[tuple[str, int], ...] = ()
-    #: How long background work pauses after each step, to leave the disk free for the log.
+    #: How long background work should pause after each step to leave the disk available for log writes.
     pause_seconds: float = 0.0
-    #: The lowest index at which a verified checkpoint would repair the damaged log, or 0 if the log is intact.
+    #: The minimum index that a verified checkpoint must have to repair the damaged log, or 0 if the log is intact.
     repair_index: Index = 0
 
 
 class CheckpointMark(Message, frozen=True, tag=221):
-    """snapshot → wal: this checkpoint is durable. Record it in the log as soon as the log reaches its index."""
+    """snapshot → wal: reports that a checkpoint has been persisted.
+
+    The wal actor records the checkpoint in the log as soon as the log reaches the checkpoint's index.
+    """
 
     snapshot: SnapshotMetadata
 
 
 class CheckpointMarked(Message, frozen=True, tag=222):
-    """wal → snapshot and raft: the log has durably recorded the checkpoint, and now begins at ``first_index``.
+    """wal → snapshot and raft: confirms that a checkpoint mark is durable. The log now starts at ``first_index``.
 
-    The message is sent to the raft actor again after segments have been deleted.
+    This message is resent to the raft actor after log segments have been deleted.
     """
 
     snapshot: SnapshotMetadata
@@ -51,72 +54,78 @@ class CheckpointMarked(Message, frozen=True, tag=222):
 
 
 class CheckpointsKept(Message, frozen=True, tag=235):
-    """snapshot → wal: a restart may need the log above ``index``.
+    """snapshot → wal: indicates that the log entries after ``index`` may be needed for a restart.
 
-    ``index`` is that of the oldest checkpoint, once the configured number of checkpoints exist and are marked.
-    Until then it is 0, and the whole log must be kept.
+    Once the configured number of checkpoints have been created and marked, ``index`` is the index of the oldest
+    checkpoint. Until then it is 0, and the entire log must be retained.
     """
 
     index: Index
 
 
 class LogRelease(Message, frozen=True, tag=236):
-    """raft → wal: no member's raft actor needs this log up to ``index`` any more. The index never decreases."""
+    """raft → wal: indicates that entries up to ``index`` are no longer needed by the raft actor on any member.
+
+    The index never decreases.
+    """
 
     index: Index
 
 
 class HistoryHold(Message, frozen=True, tag=214):
-    """snapshot → apply: keep the key history from ``revision`` on, because a checkpoint or snapshot needs it.
+    """snapshot → apply: requests that key history from ``revision`` onward be kept for a checkpoint or snapshot.
 
-    Later compactions remove nothing until the next `HistoryHold` arrives, or the snapshot actor exits.
+    Subsequent compactions do not remove any data until the next `HistoryHold` arrives or the snapshot actor exits.
     """
 
-    #: The compact revision to hold, or None to release the hold.
+    #: The compact revision from which history must be retained, or None to release the hold.
     revision: Revision | None
 
 
 class SnapshotServer(Message, frozen=True, tag=223):
-    """snapshot → raft: where peers fetch checkpoints of this member."""
+    """snapshot → raft: reports the URLs from which peers can fetch this member's checkpoints."""
 
     urls: tuple[str, ...]
 
 
 class SnapshotFrame(Message, frozen=True, tag=252):
-    """raft → snapshot: a frame for the snapshot actor that arrived at the peer port."""
+    """raft → snapshot: forwards a frame that arrived on the peer port but is intended for the snapshot actor."""
 
     sender: NodeID
     body: bytes
 
 
 class SnapshotFetch(Message, frozen=True, tag=224):
-    """raft → snapshot: fetch the snapshot that the leader offers, unless it is present or already being fetched."""
+    """raft → snapshot: requests a download of the snapshot offered by the leader.
+
+    No new download is started if the snapshot is already present or is being fetched.
+    """
 
     offer: InstallSnapshot
 
 
 class SnapshotFetched(Message, frozen=True, tag=225):
-    """snapshot → raft: the offered snapshot is fetched, verified and durable, unless ``error`` is set."""
+    """snapshot → raft: reports that the snapshot was fetched, verified and persisted, unless ``error`` is set."""
 
     offer: InstallSnapshot
-    #: Why the fetch failed; empty if it succeeded.
+    #: The reason why the snapshot could not be fetched, or empty on success.
     error: str = ""
 
 
 class SnapshotLoad(Message, frozen=True, tag=226):
-    """raft → apply: load this snapshot before applying any later entry."""
+    """raft → apply: instructs the apply actor to load a snapshot before applying any later entries."""
 
     snapshot: SnapshotMetadata
 
 
-# --- between nodes, on the connection for snapshots ---------------------------------------------------
+# --- between nodes, over the snapshot connection ------------------------------------------------------
 
 
 class SnapshotRequest(Message, frozen=True, tag=227):
-    """Receiver → sender: send me ``length_max`` bytes of this checkpoint from ``offset``."""
+    """Receiver → sender: requests up to ``length_max`` bytes of a checkpoint, starting at ``offset``."""
 
     cluster_id: int
-    #: Id of the requesting member.
+    #: The id of the requesting member.
     node_id: NodeID
     index: Index
     term: int
@@ -125,20 +134,23 @@ class SnapshotRequest(Message, frozen=True, tag=227):
 
 
 class SnapshotChunk(Message, frozen=True, tag=228):
-    """Sender → receiver: bytes of the file. The same file always has the same ``digest``."""
+    """Sender → receiver: delivers part of a checkpoint file. A given file always has the same ``digest``."""
 
     index: Index
     term: int
     offset: int
-    #: Size in bytes of the whole file.
+    #: The total size of the file, in bytes.
     length_total: int
-    #: The SHA-256 of the whole file. It identifies the file, so that an interrupted transfer can be resumed.
+    #: The SHA-256 digest of the entire file, used to identify the file when resuming an interrupted transfer.
     digest: bytes
     body: bytes
 
 
 class SnapshotRefused(Message, frozen=True, tag=229):
-    """Sender → receiver: the sender does not have the checkpoint, or the receiver belongs to another cluster."""
+    """Sender → receiver: rejects a snapshot request.
+
+    Either the sender does not have the checkpoint, or the receiver belongs to a different cluster.
+    """
 
     index: Index
     term: int

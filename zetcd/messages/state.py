@@ -1,10 +1,11 @@
-"""The typed state that actors report to their supervisor, for use in automated decisions.
+"""Defines the structured state that actors report to the supervisor for use in automated decisions.
 
-Repair, the verdict, the archiver and the replicator read these structs. The facts that `zetcd status` prints are
-only for people. An actor has a struct here only if something depends on its state.
+These structs are used by the repair logic, the health verdict, the archiver and the replicator. By contrast, the
+details printed by `zetcd status` are for display only. A struct is defined for an actor only if other code depends on
+that actor's state.
 
-Unlike messages, these structs are encoded as maps, because they are also part of the JSON of `zetcd status`.
-A field is never renamed or removed, and every field has a default.
+Unlike messages, these structs are encoded as maps because they also appear in the JSON output of `zetcd status`. Fields
+are never renamed or removed, and every field has a default value.
 """
 
 from __future__ import annotations
@@ -22,23 +23,24 @@ class RaftActorState(msgspec.Struct, frozen=True, tag="raft"):
     """The state of the raft actor. It is reported only after the log has been loaded."""
 
     term: Term = 0
-    #: The leader's id; 0 if no leader is known.
+    #: The leader's id, or 0 if no leader is known.
     leader: NodeID = 0
     committed: Index = 0
     last_index: Index = 0
-    #: Whether the log counts towards quorums. A new log counts only after the other members have admitted it.
+    #: Whether this member's log counts toward the quorum. A new log does not count until it has been admitted by the
+    #: other members.
     log_counts: bool = False
-    #: Whether the store cannot be rebuilt without a snapshot from the leader.
+    #: Whether a snapshot from the leader is required to rebuild the store.
     wants_snapshot: bool = False
-    #: Id of the member's history; 0 if the history has no id yet.
+    #: The member's history id, or 0 if one has not been assigned yet.
     history: int = 0
 
 
 class ArchiveProgress(msgspec.Struct, frozen=True):
-    """How far the member's log is archived."""
+    """Describes how much of the member's log has been archived."""
 
     index: Index = 0
-    #: How long the oldest entry that is not archived has waited.
+    #: How long the oldest unarchived entry has been waiting to be archived.
     lag_seconds: float = 0.0
 
 
@@ -47,41 +49,42 @@ class WalActorState(msgspec.Struct, frozen=True, tag="wal"):
 
     first_index: Index = 0
     last_index: Index = 0
-    #: Index of the newest checkpoint that the log records.
+    #: The index of the latest checkpoint recorded in the log.
     marked_index: Index = 0
-    #: During a downgrade, the lowest index of a base backup that the previous release can use; otherwise 0.
+    #: During a downgrade, the lowest index at which a base backup is usable by the previous release. At other times,
+    #: the value is 0.
     downgrade_index: Index = 0
-    #: The archive's progress; None if the member does not keep its log for an archive.
+    #: The archiving progress, or None if the member is not retaining its log for archiving.
     archive: ArchiveProgress | None = None
     #: The number of fdatasync calls since the actor started.
     fsync_count: int = 0
-    #: The total duration of those calls.
+    #: The total time spent in fdatasync calls since the actor started.
     fsync_seconds: float = 0.0
-    #: The damage to the log, or None if none is known.
+    #: Details of any damage to the log, or None if no damage has been detected.
     damage: LogDamage | None = None
 
 
 class EncryptionProgress(msgspec.Struct, frozen=True):
-    """Which key encrypts the store, and how much of the store it covers so far."""
+    """Identifies the current encryption key and how much of the store has been encrypted with it."""
 
-    #: Name of the current key; empty if new values are stored unencrypted.
+    #: The name of the current encryption key, or empty if new values are stored unencrypted.
     key: str = ""
     percent: int = 100
-    #: Names of the members that lack the key.
+    #: The names of the members that are missing the encryption key.
     waits_for: tuple[str, ...] = ()
 
     @property
     def is_done(self) -> bool:
-        """Whether the store needs no key other than the current one."""
+        """Whether the store no longer depends on any previous encryption key."""
         return self.percent == 100
 
 
 class ClusterRole(msgspec.Struct, frozen=True):
-    """The role of a cluster that is a standby, or has taken part in a cutover."""
+    """The role of a cluster that is a standby or has been part of a cutover."""
 
     is_standby: bool = False
     phase: Phase = Phase.OPEN
-    #: Id of the other cluster.
+    #: The id of the other cluster in the standby pair.
     peer: int = 0
 
 
@@ -91,45 +94,45 @@ class ApplyActorState(msgspec.Struct, frozen=True, tag="apply"):
     applied: Index = 0
     applied_term: Term = 0
     revision: Revision = 0
-    #: Number of other voters in the store's member table.
+    #: The number of voters in the store's member table, not counting this member.
     other_voters: int = 0
-    #: The part of the store's size that counts towards the quota.
+    #: The number of bytes in the store that count toward the quota.
     used_bytes: int = 0
     is_in_memory: bool = False
     memory_budget_bytes: int = 0
-    #: How long the actor has been executing a single entry.
+    #: How long the apply actor has been working on the same log entry.
     long_entry_seconds: float = 0.0
     alarms: tuple[AlarmMember, ...] = ()
-    #: The cluster version, which determines the formats that members write.
+    #: The cluster's version, which determines the data formats that members write.
     cluster_version: ClusterVersion = ClusterVersion()
-    #: The progress of encryption; None if the member has no key file.
+    #: The encryption progress, or None if the member has no key file.
     encryption: EncryptionProgress | None = None
-    #: The cluster's role; None for a primary that has never taken part in a cutover.
+    #: The cluster's role, or None for a primary that has never been part of a cutover.
     role: ClusterRole | None = None
 
     @property
     def standby_phase(self) -> Phase | None:
-        """The phase of a standby; None if the cluster is a primary."""
+        """The standby's cutover phase, or None if the cluster is a primary."""
         return self.role.phase if self.role is not None and self.role.is_standby else None
 
 
 class StoreGrowth(msgspec.Struct, frozen=True):
-    """The store's live size and its growth rate."""
+    """The size of the store's live data and the rate at which the store is growing."""
 
-    #: Bytes that live keys occupy; None if they were not measured, because there is plenty of space.
+    #: The number of bytes used by live keys, or None if it was not measured because the store has plenty of free space.
     live_bytes: int | None = None
-    #: Time until the quota is reached; None if that is not expected within hours.
+    #: The estimated time until the store reaches its quota, or None if this is not expected in the next few hours.
     full_seconds: float | None = None
     live_bytes_per_second: float = 0.0
     history_bytes_per_second: float = 0.0
 
 
 class SnapshotActorState(msgspec.Struct, frozen=True, tag="snapshot"):
-    """The state of the snapshot actor. Times are seconds since 1970, and 0 means never."""
+    """The state of the snapshot actor. Timestamps are Unix times in seconds, with 0 meaning never."""
 
-    #: When all members were last compared and found equal.
+    #: When the data on all members was last verified to be identical.
     compared_time: float = 0.0
-    #: The start time of the last clean scrub, for each value of `zetcd.messages.damage.Part`.
+    #: For each `zetcd.messages.damage.Part`, the start time of the most recent scrub that found no damage.
     scrubbed_times: dict[str, float] = {}
     growth: StoreGrowth = StoreGrowth()
     #: The progress of the current store scrub, from 0 to 1.
@@ -137,45 +140,46 @@ class SnapshotActorState(msgspec.Struct, frozen=True, tag="snapshot"):
 
 
 class Chain(msgspec.Struct, frozen=True):
-    """The authorities that a certificate chains to, identified by their digests."""
+    """The certificate authorities (CAs) that a certificate chains to, identified by their digests."""
 
     #: The issuer of the last certificate in the chain.
     issuer: str = ""
-    #: The authorities in ``trusted-ca-file`` that the chain reaches.
+    #: The CAs in ``trusted-ca-file`` that the certificate chains to.
     anchors: frozenset[str] = frozenset()
-    #: All authorities in ``trusted-ca-file``.
+    #: All CAs in ``trusted-ca-file``.
     trusted: frozenset[str] = frozenset()
 
 
 class CertificateFile(msgspec.Struct, frozen=True):
-    """A file of certificates, as a listener has loaded it."""
+    """Describes a certificate file that a listener has loaded."""
 
     #: The listener that uses the file: ``client`` or ``peer``.
     listener: str = ""
-    #: The setting that names the file.
+    #: The name of the setting that specifies the file.
     setting: str = ""
-    #: The earliest expiry time of the certificates that have no successor, in seconds since 1970.
+    #: The earliest expiry time of the certificates in the file, as a Unix time in seconds. Certificates that already
+    #: have a replacement are ignored.
     expires: float = 0.0
-    #: SHA-256 of the first certificates in the file.
+    #: The SHA-256 digests of the first few certificates in the file.
     digests: tuple[str, ...] = ()
-    #: The chain of the member's own certificate; None for a file of authorities.
+    #: The chain for the member's own certificate, or None if this is a CA file.
     chain: Chain | None = None
 
     @property
     def use(self) -> str:
-        """The name under which the verdict shows the file, such as ``client cert-file``."""
+        """The label used for this file in the health verdict, such as ``client cert-file``."""
         return f"{self.listener} {self.setting}"
 
 
 class GatewayActorState(msgspec.Struct, frozen=True, tag="gateway"):
-    """The state of a gateway of either protocol."""
+    """The state of a native or etcd gateway."""
 
-    #: Number of calls that wait for their answer.
+    #: The number of requests that are awaiting a response.
     pending: int = 0
-    #: Why clients cannot write through this gateway; None if they can.
+    #: The reason why writes through this gateway are failing, or None if clients can write.
     write_failure: WriteFailure | None = None
     certificates: tuple[CertificateFile, ...] = ()
-    #: The conflict that a replicator of another cluster has reported lately.
+    #: The conflict recently reported by another cluster's replicator, if any.
     counterpart: Counterpart | None = None
 
 
@@ -196,18 +200,21 @@ ActorState = (
 
 
 class ActorStates(msgspec.Struct, frozen=True):
-    """The newest state of each actor of a member. A field is None until the actor's current process has reported."""
+    """The latest state reported by each of a member's actors.
+
+    Each field is None until the actor's current process has sent a report.
+    """
 
     raft: RaftActorState | None = None
     wal: WalActorState | None = None
     apply: ApplyActorState | None = None
     snapshot: SnapshotActorState | None = None
     peer_tls: PeerTlsActorState | None = None
-    #: The gateways that have reported, by name, such as ``etcd-gateway-0``.
+    #: The state of each gateway that has sent a report, keyed by gateway name, such as ``etcd-gateway-0``.
     gateways: dict[str, GatewayActorState] = {}
 
     @property
     def certificates(self) -> list[CertificateFile]:
-        """The certificate files of all listeners."""
+        """The certificate files loaded by all listeners."""
         listeners = (*self.gateways.values(), self.peer_tls)
         return [file for each in listeners if each is not None for file in each.certificates]

@@ -1,8 +1,8 @@
 """Messages from the raft actor to the wal and apply actors, and their responses.
 
-As in etcd-raft's asynchronous storage, the raft actor sends the data to persist, and attaches the responses that
-may be sent only once it is durable. Messages to the same target are handled in order and never dropped; messages to
-different targets may overtake each other.
+As with asynchronous storage writes in etcd-raft, the raft actor sends the data to be persisted together with the
+responses that must be held back until that data is durable. Messages to the same target are processed in order and are
+never dropped, but there is no ordering between different targets.
 """
 
 from __future__ import annotations
@@ -21,59 +21,63 @@ from zetcd.messages.raft import (
 
 
 class StorageAppend(Message, frozen=True, tag=150):
-    """raft → wal: persist this with one fdatasync, and then forward the opaque ``responses``."""
+    """raft → wal: carries data to persist with a single fdatasync, and opaque ``responses`` to forward afterward."""
 
-    #: Consecutive entries. The first may replace an older suffix of the log.
+    #: The consecutive entries to append. They may overwrite a suffix of the existing log.
     entries: tuple[LogEntry, ...] = ()
     #: The new hard state, or None if it is unchanged.
     hard_state: HardState | None = None
     #: The snapshot to install, if any.
     snapshot: SnapshotMetadata | None = None
-    #: Messages for peers, or for this node's raft actor if ``to`` is this node's id.
+    #: The messages to deliver after the write. Each goes to a peer, or to the local raft actor if ``to`` is this node's
+    #: id.
     responses: tuple[PeerMessage, ...] = ()
     #: The log's new identity, or None if it is unchanged.
     life: Life | None = None
-    #: The new history state, or None if it is unchanged. It is made durable before the other fields.
+    #: The new history state, or None if it is unchanged. It is persisted before the other fields.
     history: HistoryState | None = None
 
 
 class Appended(Message, frozen=True, tag=151):
-    """wal → raft: an fdatasync has finished. Carries the responses that were attached to its writes."""
+    """wal → raft: reports that an fdatasync has completed, and returns the responses attached to its writes."""
 
     responses: tuple[PeerMessage, ...]
-    #: Time the fdatasync took, in microseconds (for status and metrics).
+    #: The duration of the fdatasync call in microseconds, for use in status output and metrics.
     fsync_us: int = 0
-    #: Entries that this one fdatasync made durable (group commit size).
+    #: The number of entries persisted by this fdatasync call (the group commit size).
     entries_count: int = 0
 
 
 class StorageApply(Message, frozen=True, tag=152):
-    """raft → apply: these entries are committed; consecutive, in log order."""
+    """raft → apply: delivers a run of consecutive committed entries, in log order."""
 
     entries: tuple[LogEntry, ...]
-    #: The raft actor's commit index, from which the apply lag is computed.
+    #: The raft actor's commit index, used to compute the apply lag.
     committed: Index
 
 
 class Applied(Message, frozen=True, tag=153):
-    """apply → raft: everything up to ``index`` is applied and visible in LMDB."""
+    """apply → raft: reports that all entries up to ``index`` have been applied and are visible in LMDB."""
 
     index: Index
 
 
 class LogRead(Message, frozen=True, tag=154):
-    """raft → wal: read entries ``[low, high)`` that raft no longer holds in memory."""
+    """raft → wal: requests the entries in ``[low, high)``, which the raft actor no longer has in memory."""
 
     #: The peer that needs the entries, or 0 if the apply actor needs them. The response echoes this value.
     target: NodeID
     low: Index
     high: Index
-    #: Size limit of the response. At least one entry is returned, whatever its size.
+    #: The maximum size of the response. At least one entry is returned, even if it exceeds this size.
     bytes_max: int
 
 
 class LogReadResp(Message, frozen=True, tag=155):
-    """wal → raft: the entries, possibly fewer than requested, or none if they were compacted or overwritten."""
+    """wal → raft: returns the requested log entries.
+
+    The response may contain fewer entries than requested, and is empty if they have been compacted or overwritten.
+    """
 
     target: NodeID
     low: Index
@@ -81,53 +85,60 @@ class LogReadResp(Message, frozen=True, tag=155):
 
 
 class LivenessQuery(Message, frozen=True, tag=158):
-    """raft → wal, apply: a liveness probe, sent once to an actor that has been silent for a while.
+    """raft → wal, apply: a liveness probe, sent once to an actor that has not sent any messages recently.
 
-    A lost probe does no harm: a dead actor would not answer anyway, and a new incarnation is probed again.
+    A probe can safely be lost, because a dead actor would not have responded anyway and a restarted actor is probed
+    again.
     """
 
 
 class LivenessAnswer(Message, frozen=True, tag=159):
-    """wal, apply → raft: answers `LivenessQuery`, in the turn in which it was read."""
+    """wal, apply → raft: the response to `LivenessQuery`, sent in the same event loop iteration."""
 
-    #: The pid of the responding process, with which raft can check whether the kernel has stopped it.
+    #: The pid of the responding process. The raft actor uses it to check whether the process has been stopped by the
+    #: kernel.
     pid: int
 
 
 class TermRun(Message, frozen=True):
-    """Entries from ``first_index`` up to the next run have this ``term``."""
+    """A run of entries with the same ``term``, extending from ``first_index`` to the start of the next run."""
 
     first_index: Index
     term: Term
 
 
 class WalState(Message, frozen=True, tag=156):
-    """wal → raft, during resync: the recovered log. The raft core is built from this and `ApplyState`."""
+    """wal → raft, during resync: describes the log recovered from disk.
+
+    The Raft core is initialized from this message and `ApplyState`.
+    """
 
     hard_state: HardState
-    #: The newest checkpoint that the log records. Its index and term are 0 if there is none.
+    #: The latest checkpoint recorded in the log. If there is no checkpoint, the index and term are both 0.
     snapshot: SnapshotMetadata
     last_index: Index
-    #: The terms of the whole log in order, or empty if the log is empty.
+    #: The terms of all entries in the log, as an ordered list of runs. The list is empty if the log has no entries.
     term_runs: tuple[TermRun, ...]
-    #: The newest entries, up to the configured limit. Older entries are read with `LogRead`.
+    #: The most recent entries, up to the configured limit. Older entries can be fetched with `LogRead`.
     tail: tuple[LogEntry, ...]
-    #: The first index that can be read, or 0 for the index after the checkpoint. It may be lower than the checkpoint's
-    #: index, so that slightly lagging followers can catch up.
+    #: The first readable index, or 0 if the log starts immediately after the checkpoint. It can be lower than the
+    #: checkpoint's index so that followers that are only slightly behind can catch up from the log.
     first_index: Index = 0
-    #: Term of the entry before ``first_index``.
+    #: The term of the entry immediately before ``first_index``.
     previous_term: Term = 0
     life: Life = Life()
     history: HistoryState = HistoryState()
 
 
 class ApplyState(Message, frozen=True, tag=157):
-    """apply → raft, during resync: the applied index, and the membership at that index."""
+    """apply → raft, during resync: reports the applied index and the cluster membership as of that index."""
 
     applied_index: Index
     applied_term: Term
     conf_state: ConfState
-    #: If the apply actor found no intact checkpoint, the lowest checkpoint index that it needs; otherwise 0.
+    #: The minimum checkpoint index that the apply actor requires. It is 0 unless the actor failed to find an intact
+    #: checkpoint.
     missing_index: Index = 0
-    #: Whether reading a checkpoint failed with a disk error. If so, a retry may find the missing checkpoint.
+    #: Whether a disk error occurred while reading a checkpoint. If so, the required checkpoint may still be found on a
+    #: retry.
     had_read_error: bool = False

@@ -9,90 +9,94 @@ from zetcd.messages.state import ActorState
 
 
 class Figure(Message, frozen=True):
-    """One sample of a metric that is defined in `zetcd.telemetry.metrics.definitions`."""
+    """A single sample of one of the metrics defined in `zetcd.telemetry.metrics.definitions`."""
 
     name: str
-    #: The sample's value; for a histogram, the sum of the observations.
+    #: The sample's value. For a histogram, this is the sum of all observations.
     value: float
-    #: Values of the labels, in the order of the definition.
+    #: The label values, in the same order as the labels in the metric's definition.
     labels: tuple[str, ...] = ()
-    #: A histogram's bucket counts, ending with the overflow bucket, or empty for other kinds of metric.
+    #: For a histogram, the count in each bucket, with the overflow bucket last. The list is empty for other metric
+    #: types.
     counts: tuple[int, ...] = ()
 
 
 class ActorReport(Message, frozen=True, tag=200):
-    """actor → supervisor: a heartbeat, sent every report interval. Its absence reveals a stuck actor."""
+    """actor → supervisor: a heartbeat sent once per report interval. Missed reports indicate a stuck actor."""
 
     pid: int
-    #: Whether the actor has finished its resync and is working.
+    #: Whether the actor has completed its resync and is operating normally.
     is_ready: bool
-    #: The keys and values that `zetcd status` shows, sorted by key. They are for display only.
+    #: The key-value pairs shown by `zetcd status`, sorted by key. They are for display only.
     facts: tuple[tuple[str, str], ...] = ()
-    #: Samples for /metrics, counted since this incarnation began.
+    #: The metric samples for /metrics, accumulated since this incarnation started.
     figures: tuple[Figure, ...] = ()
-    #: The typed state that is used in automated decisions, or None if the actor currently has none.
+    #: The typed state used for automated decisions, or None if the actor currently has no state to report.
     state: ActorState | None = None
 
 
 class FiguresRequest(Message, frozen=True, tag=240):
-    """etcd gateway → supervisor: asks for the metric samples, because a client has requested /metrics."""
+    """etcd gateway → supervisor: fetches the metric samples needed to serve a /metrics request."""
 
     request_id: RequestID
 
 
 class NodeFigures(Message, frozen=True, tag=241):
-    """supervisor → etcd gateway: the newest samples of every actor, and those of their processes."""
+    """supervisor → etcd gateway: returns the latest metric samples for all actors, including process metrics."""
 
     request_id: RequestID
-    #: Samples from several actors, so the same name and labels may occur more than once.
+    #: The combined samples from multiple actors. The same name and labels can therefore appear more than once.
     figures: tuple[Figure, ...]
-    #: The member's `zetcd.health.Verdict`, as JSON.
+    #: The member's `zetcd.health.Verdict`, encoded as JSON.
     verdict: bytes = b""
 
 
 class OverviewQuery(Message, frozen=True, tag=237):
-    """gateway → supervisor: a client requests an overview. With ``needs_user``, it gets only the verdict."""
+    """gateway → supervisor: requests a cluster overview on behalf of a client.
+
+    If ``needs_user`` is set, only the health verdict is returned.
+    """
 
     request_id: RequestID
     since: int = 0
     needs_user: bool = False
-    moment: tuple[int, int, int] | None = None  # A `StoreMoment` at the time ``since``.
+    moment: tuple[int, int, int] | None = None  # The `StoreMoment` as of ``since``.
 
 
 class OverviewAnswer(Message, frozen=True, tag=238):
-    """supervisor → gateway: answers `OverviewQuery`."""
+    """supervisor → gateway: the response to `OverviewQuery`."""
 
     request_id: RequestID
-    #: A `zetcd.health.overview.Overview`, as JSON.
+    #: A JSON-encoded `zetcd.health.overview.Overview`.
     overview: str
 
 
 class NamesWanted(Message, frozen=True, tag=250):
-    """raft → supervisor: resolve these host names. The request is repeated as long as they are needed."""
+    """raft → supervisor: lists host names to resolve. The request is repeated for as long as the names are needed."""
 
     names: tuple[str, ...]
 
 
 class NameFound(Message, frozen=True, tag=251):
-    """supervisor → raft: the addresses to which a host name last resolved."""
+    """supervisor → raft: reports the addresses that a host name most recently resolved to."""
 
     name: str
-    #: The addresses. The list is empty if the name has no address, or no name server has answered.
+    #: The resolved addresses. The list is empty if the name has no addresses or no name server responded.
     addresses: tuple[str, ...]
 
 
 class Shutdown(Message, frozen=True, tag=201):
-    """supervisor → actor: finish the accepted work, and then exit with code 0."""
+    """supervisor → actor: instructs the actor to finish any work it has accepted and then exit with code 0."""
 
     drain_seconds: float = 1.0
 
 
 class Drained(Message, frozen=True, tag=202):
-    """actor → supervisor: the actor has finished all of its work."""
+    """actor → supervisor: reports that the actor has finished all outstanding work."""
 
 
 class ActorGone(Message, frozen=True, tag=203):
-    """supervisor → actors: a neighbouring actor has died. Its next incarnation will send `Hello`."""
+    """supervisor → actors: reports that a neighbour has died. The neighbour will send `Hello` when it restarts."""
 
     role: ActorRole
     instance: int

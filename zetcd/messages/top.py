@@ -1,4 +1,4 @@
-"""The messages of the ``top`` request, and the traffic statistics that gateways collect for it."""
+"""Defines the messages for the ``top`` request and the traffic statistics that gateways collect for it."""
 
 from __future__ import annotations
 
@@ -7,19 +7,19 @@ from zetcd.messages.kv import ResponseHeader
 
 
 class TopRequest(Message, frozen=True, tag=56):
-    """Asks who has used the cluster in the last minute; needs no leader."""
+    """Gets cluster usage by client over the past minute. This request does not require a leader."""
 
 
 class TopResponse(Message, frozen=True, tag=83):
-    """Answers `TopRequest`."""
+    """The response to `TopRequest`."""
 
     header: ResponseHeader
-    #: A `zetcd.health.top.Top`, as JSON.
+    #: A JSON-encoded `zetcd.health.top.Top`.
     top: str
 
 
 class Usage(Message, frozen=True):
-    """The usage of a group of clients in the last minute, and their current watchers."""
+    """Traffic statistics for a group of clients over the past minute, along with their current watcher count."""
 
     calls: float = 0.0
     #: The number of bytes received in requests.
@@ -27,18 +27,18 @@ class Usage(Message, frozen=True):
     #: The number of bytes sent in responses and events.
     sent_bytes: float = 0.0
     watchers: float = 0.0
-    #: The size of the events that are queued in the gateway for these clients.
+    #: The total size of the events queued in the gateway for these clients.
     backlog_bytes: float = 0.0
-    #: The largest lag among the watch streams whose clients are not reading.
+    #: The maximum lag, in revisions, of any watch stream whose client has stopped reading.
     revisions_behind: int = 0
-    #: Whether the numbers are estimated from a sample.
+    #: Whether the statistics are estimates based on sampling.
     is_estimated: bool = False
 
 
 class Flow(Message, frozen=True):
-    """The usage of one user, from one address, below one prefix."""
+    """Usage statistics for one combination of user, client address and key prefix."""
 
-    #: The user's name; empty if unknown, or None if several users were merged for lack of space.
+    #: The user name. It is empty if the user is unknown, and None if several users were aggregated to save space.
     user: str | None
     address: str | None
     prefix: bytes
@@ -46,58 +46,58 @@ class Flow(Message, frozen=True):
 
 
 class WriteSpan(Message, frozen=True):
-    """The writes that one gateway accepted during one period. Its flows count only received bytes."""
+    """The writes that a gateway accepted during a time span. The ``flows`` count only received bytes."""
 
-    #: How long ago the span ended.
+    #: The number of seconds since this time span ended.
     age_seconds: float
-    #: The approximate time during which clients were writing.
+    #: Approximately how long clients were writing during the span.
     seconds: float
     flows: tuple[Flow, ...]
 
 
 class StorePressure(Message, frozen=True):
-    """A store that the health verdict warns about, because it is full, nearly full or filling quickly."""
+    """Describes a store that has triggered a health warning because it is full, nearly full or filling quickly."""
 
     store_bytes: int
-    #: Whether the alarm NOSPACE is on.
+    #: Whether the NOSPACE alarm is active.
     is_full: bool
 
 
 class GatewayTraffic(Message, frozen=True, tag=187):
-    """gateway → supervisor: answers `TrafficQuery`."""
+    """gateway → supervisor: the response to `TrafficQuery`."""
 
-    #: The length of the period that the flows cover.
+    #: The length of time covered by the flow statistics.
     seconds: float
     flows: tuple[Flow, ...] = ()
-    #: The writes since the gateway started.
+    #: The write activity since the gateway started.
     writes: tuple[WriteSpan, ...] = ()
 
 
 class TrafficQuery(Message, frozen=True, tag=186):
-    """supervisor → gateway: asks for traffic statistics. It is repeated while any member is serving ``top``."""
+    """supervisor → gateway: requests traffic statistics. It is repeated while any member is serving ``top``."""
 
     flows_max: int
 
 
 class MemberTraffic(Message, frozen=True):
-    """The traffic statistics of one member, or the reason why they are missing."""
+    """A member's traffic statistics, or the reason why they are unavailable."""
 
     name: str
     gateways: tuple[GatewayTraffic, ...] = ()
-    #: The gateways that did not answer.
+    #: The names of the gateways that did not respond.
     silent_gateways: tuple[str, ...] = ()
-    #: Whether the member's release is too old to count traffic. If this is false and no gateways are listed, the member
-    #: did not answer.
+    #: Whether the member is running an older release that does not collect traffic statistics. If this is false and no
+    #: gateways are listed, the member did not respond.
     is_older: bool = False
 
 
 class TopQuery(Message, frozen=True, tag=188):
-    """gateway → supervisor: a client asks for ``top``."""
+    """gateway → supervisor: requests ``top`` statistics on behalf of a client."""
 
 
 class TopAnswer(Message, frozen=True, tag=189):
-    """supervisor → gateway: answers every pending `TopQuery` of that gateway."""
+    """supervisor → gateway: a single response to all of the gateway's pending `TopQuery` messages."""
 
     members: tuple[MemberTraffic, ...]
-    #: The store that is running out of space, or None if every store has room.
+    #: The store that is running out of space, or None if all stores have enough space.
     pressure: StorePressure | None = None

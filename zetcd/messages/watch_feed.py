@@ -10,16 +10,16 @@ from zetcd.messages.watch import WatchCreateRequest, WatchCredit
 
 
 class RevisionEvents(Message, frozen=True):
-    """All events of one revision, in sub-revision order."""
+    """All events in a single revision, in sub-revision order."""
 
     revision: Revision
     events: tuple[Event, ...]
 
 
 class EventBatch(Message, frozen=True, tag=190):
-    """apply → watch: the events of one committed LMDB transaction, in revision order.
+    """apply → watch: delivers the events from one committed LMDB transaction, in revision order.
 
-    Each new incarnation of the watch actor first gets an empty batch, which signals that the store is ready to open.
+    Each time the watch actor starts, it is first sent an empty batch to signal that the store is ready to be opened.
     """
 
     revisions: tuple[RevisionEvents, ...]
@@ -29,70 +29,73 @@ class EventBatch(Message, frozen=True, tag=190):
 
 
 class WatchInterest(Message, frozen=True, tag=210):
-    """watch → apply and raft: whether there is any watcher.
+    """watch → apply and raft: reports whether the member has any watchers.
 
-    Without watchers, the apply actor sends no `EventBatch` and the raft actor need not learn of every commit at once.
-    That is the default for a new incarnation. The apply actor sends an empty `EventBatch` when the first watcher
-    appears. Events continue from its revision, and earlier ones are read from LMDB.
+    When there are no watchers, the apply actor does not send `EventBatch` messages, and the raft actor does not need to
+    be notified of every commit immediately. This is the initial state for each new incarnation. When the first watcher
+    is created, the apply actor sends an empty `EventBatch`. Event delivery resumes from the revision in that batch, and
+    earlier events are read from LMDB.
     """
 
     is_wanted: bool
 
 
 class WatchForward(Message, frozen=True, tag=191):
-    """gateway → watch: a client's requests on a watch stream, in order."""
+    """gateway → watch: forwards a client's watch stream requests in the order in which they were received."""
 
     session_id: int
     request: WatchRequest | WatchCredit
-    #: A revision that the cluster has reached. No response reports a lower revision, and a watch without a start
-    #: revision begins after this one.
+    #: A revision that the cluster is known to have reached. Responses never report a lower revision, and a watch that
+    #: does not specify a start revision starts after this revision.
     revision: Revision = 0
 
 
 class WatchResume(Message, frozen=True):
-    """One watcher that an earlier incarnation of the watch actor served."""
+    """The state needed to resume a watcher after the watch actor has restarted."""
 
-    #: The request as the client sent it. The watcher's id is this struct's ``watch_id``, not the request's.
+    #: The client's original create request. The watcher's id is taken from the ``watch_id`` field of this struct, not
+    #: from the request.
     create: WatchCreateRequest
     watch_id: WatchID
-    #: The first revision that has not been delivered yet. It is one more than the header revision of the watcher's last
-    #: events, or of any later progress notification for the watcher or its stream. It is never below
-    #: ``create.start_revision``, which defaults to the revision after the ``created`` response.
+    #: The first revision that has not been delivered yet. It is one greater than the revision in the header of the
+    #: watcher's latest event response, or of any later progress notification for the watcher or its stream. It is never
+    #: lower than ``create.start_revision``, which defaults to the revision following the ``created`` response.
     next_revision: Revision
 
 
 class WatchRegister(Message, frozen=True, tag=208):
-    """gateway → watch: restores one stream, immediately after the `Hello` of a restarted watch actor.
+    """gateway → watch: restores a stream immediately after a restarted watch actor has sent `Hello`.
 
-    The stream continues where it left off, without a reply or a second ``created`` response. The gateway then resends
-    any unanswered create and cancel requests as `WatchForward`, before it sends new ones.
+    The stream resumes where it left off. The watch actor does not reply or send a second ``created`` response. The
+    gateway then uses `WatchForward` to resend any outstanding create and cancel requests before sending new ones.
     """
 
     session_id: int
     stream_id: int
-    #: One more than the sequence of the stream's last response.
+    #: The sequence number of the stream's latest response, plus one.
     next_sequence: int
-    #: The remaining credit: all grants, including the initial one, minus deliveries. It may be negative.
+    #: The stream's remaining credit, computed as the total granted (including the initial credit) minus the amount
+    #: used. It can be negative.
     credit_messages: int
     credit_bytes: int
     watchers: tuple[WatchResume, ...] = ()
 
 
 class WatchSessionClosed(Message, frozen=True, tag=192):
-    """gateway → watch: the client is gone, forget its streams."""
+    """gateway → watch: reports that a client has disconnected and that its streams should be discarded."""
 
     session_id: int
 
 
 class WatchTaken(Message, frozen=True, tag=194):
-    """gateway → watch: acknowledges bytes of response bodies that the gateway has read, so that more may be sent."""
+    """gateway → watch: reports how many response body bytes the gateway has read, so that more can be sent."""
 
     body_bytes: int
 
 
 class WatchDelivery(Message, frozen=True, tag=193):
-    """watch → gateway: encoded `WatchResponse` bodies for one client, in order."""
+    """watch → gateway: delivers encoded `WatchResponse` bodies for a single client, in order."""
 
     session_id: int
-    #: Pairs of stream id and encoded response.
+    #: A list of (stream id, encoded response) pairs.
     bodies: tuple[tuple[int, bytes], ...]

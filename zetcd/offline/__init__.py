@@ -1,8 +1,8 @@
-"""Checks, restores and recovers the files of a stopped member.
+"""Tools for checking, restoring and recovering a member's files while the member is stopped.
 
 How it works
-    `check` verifies that the log, the checkpoints and the store are intact and consistent. `restore` creates a
-    member's data directory from a snapshot file. To recover data, `survey` finds everything usable in a member's
-    files, including damaged ones, and `rebuild` builds a store from it. `stopped` exports that store, and
-    `lone_member` makes it a single-member cluster (``--force-new-cluster``).
+    `check` verifies that the log, the checkpoints and the store are intact and consistent. `restore` creates a member's
+    data directory from a snapshot file. For data recovery, `survey` finds all usable data in a member's files, even if
+    they are damaged, and `rebuild` builds a store from that data. The rebuilt store can then be exported by `stopped`,
+    or turned into a single-member cluster by `lone_member` (``--force-new-cluster``).
 """

@@ -1,4 +1,4 @@
-"""Collects what each member can recover, for `zetcd survivor`: from running members, and from files."""
+"""Determines each member's recoverable data for `zetcd survivor`, by querying members and reading files."""
 
 from __future__ import annotations
 
@@ -23,39 +23,45 @@ from zetcd.supervision.status_query import ask
 
 
 class Candidate(msgspec.Struct, frozen=True):
-    """A member that could be chosen as the survivor."""
+    """A member whose data could be used to recover the cluster after quorum loss."""
 
     #: The member's id, in hexadecimal.
     id: str
     name: str = ""
-    #: What the member can recover; None if that is not known.
+    #: The data that can be recovered from the member, or None if unknown.
     recoverable: Recoverable | None = None
     is_running: bool = False
-    #: The member's directories; empty if its files were not read, because it reported through another member.
+    #: The member's directories. They are left empty if the information came through another member instead of from the
+    #: files themselves.
     data_dir: str = ""
     wal_dir: str = ""
 
 
 class Candidates(msgspec.Struct, frozen=True):
-    """The members of one cluster. This is the JSON that `zetcd survivor` prints and reads; fields are only added."""
+    """The survivor candidates in a cluster.
+
+    This struct defines the JSON format that `zetcd survivor` prints and reads, so fields can be added but not changed
+    or removed.
+    """
 
     cluster_id: str
-    #: The members; `merged` puts the best survivor first.
+    #: The cluster's members. In the result of `merged`, the best candidate comes first.
     members: tuple[Candidate, ...]
-    #: Id of the cluster's history; empty if it is not known.
+    #: The cluster's history id, or empty if unknown.
     history: str = ""
     #: Whether a running member has reported that the cluster has a quorum.
     has_quorum: bool = False
-    #: Id of the best survivor among the members whose data is known; empty if there is none, or none is needed.
+    #: The id of the best candidate among the members whose recoverable data is known. It is empty if there is no
+    #: candidate or no survivor is needed.
     survivor: str = ""
 
 
 def candidates_at(config: Config, progress: Progress) -> Candidates:
-    """Return the recoverable state of the local member and, if it is running, of the members that it can reach.
+    """Return the local member's recoverable state. If the member is running, include its reachable peers.
 
     Raises:
-        DataDirMismatch: there is no member, or it runs and does not answer.
-        OSError: its files cannot be read.
+        DataDirMismatch: the member does not exist, or it is running but not responding.
+        OSError: the member's files cannot be read.
     """
     paths, status = MemberPaths.of_config(config), ask(config).status
     found = _of_stopped(paths, progress) if status is None else _of_running(paths, status, progress)
@@ -90,8 +96,8 @@ def _of_running(paths: MemberPaths, status: NodeStatus, progress: Progress) -> C
     verdict, apply = status.verdict, status.states.apply
     if apply is not None and apply.applied and not apply.applied_term:
         raise DataDirMismatch(
-            f"{status.name} runs zetcd {status.version}, which does not report what its store holds. "
-            "Stop that member, and repeat the command"
+            f"{status.name} is running zetcd {status.version}, which does not report the state of its store. "
+            "Stop that member and run this command again"
         )
     own = Candidate(f"{int(status.member_id, 16):x}", status.name, is_running=True)
     reported = [
@@ -106,20 +112,21 @@ def _of_running(paths: MemberPaths, status: NodeStatus, progress: Progress) -> C
 
 
 def merged(reports: Sequence[Candidates]) -> Candidates:
-    """Combine several reports, and choose the survivor.
+    """Merge several reports and choose the survivor.
 
     Raises:
-        InvalidArgument: they describe different clusters or histories, whose entries cannot be compared.
+        InvalidArgument: the reports come from different clusters or histories, so their log entries are not comparable.
     """
     clusters = sorted({each.cluster_id for each in reports})
     histories = sorted({each.history for each in reports} - {""})
     for what, ids in (("clusters", clusters), ("histories", histories)):
         if len(ids) > 1:
             raise InvalidArgument(
-                f"the members belong to different {what}, and cannot be compared: {', '.join(ids)}"
+                f"cannot compare members that belong to different {what}: {', '.join(ids)}"
             )
     members: dict[str, Candidate] = {}
-    # Prefer a member's own files to other members' reports about it. A stopped member's files are final.
+    # Prefer information read from a member's own files over reports from other members. A stopped member's files are
+    # authoritative.
     found = [member for each in reports for member in each.members]
     for each in sorted(
         found,

@@ -1,4 +1,4 @@
-"""Checks what an import would leave behind: writes in etcd's log, and members of its cluster."""
+"""Checks whether an import from etcd would omit any cluster members or any writes still in etcd's WAL."""
 
 from __future__ import annotations
 
@@ -13,31 +13,35 @@ from zetcd.core.etcd_snapshot.members import initial_cluster_of, voters_of
 
 
 def log_beside(file: Path) -> Path | None:
-    """Return where etcd keeps its log by default, if ``file`` is the store in one of its data directories."""
+    """Return the default location of etcd's WAL if ``file`` is the database file in an etcd data directory."""
     file = file.absolute()
     return file.parents[1] / "wal" if file.match("member/snap/db") else None
 
 
 def has_log(directory: Path) -> bool:
-    """Return whether ``directory`` has files of etcd's log."""
+    """Return whether ``directory`` contains etcd WAL files."""
     return directory.is_dir() and bool(etcd_log.files_after(_names(directory), 0))
 
 
 def missing_writes(reader: BoltReader, directory: Path) -> str:
-    """Return why the store may lack writes that etcd acknowledged, or an empty string if it has them all."""
+    """Explain why etcd's store may be missing acknowledged writes, or return an empty string if it is complete."""
     index = etcd_log.consistent_index(reader)
     found = etcd_log.unapplied(_files(directory, index), index)
     if found.is_behind_snapshot or found.changes:
         what = "a newer snapshot" if found.is_behind_snapshot else f"{found.changes} more writes"
         return (
-            f"etcd's store ends at entry {index}, and its WAL in {directory} has {what}, up to entry "
-            f"{found.last_index}. etcd was killed, or stopped while clients wrote"
+            f"etcd's store only includes entries up to index {index}, but its WAL in {directory} continues to "
+            f"index {found.last_index} and contains {what}. Either etcd was killed, or it was stopped while "
+            "clients were still writing"
         )
     return ""
 
 
 def missing_members(reader: BoltReader, config: Config) -> str:
-    """Return a warning if the new cluster reuses the URLs of only some of etcd's members, or else an empty string."""
+    """Return a warning if the new cluster reuses the peer URLs of some, but not all, of the etcd members.
+
+    Return an empty string if no warning is needed.
+    """
     voters = voters_of(reader)
     old = {url for each in voters for url in each.peer_urls}
     new = {url for urls in parse_initial_cluster(config.initial_cluster).values() for url in urls}
@@ -45,9 +49,9 @@ def missing_members(reader: BoltReader, config: Config) -> str:
     if not new <= old or not left_out:
         return ""
     return (
-        f"the new cluster lacks these members of etcd's: {left_out}. If they are imported with another "
-        f"--initial-cluster, they make clusters of their own. For one cluster, give each member "
-        f"--initial-cluster {initial_cluster_of(voters)!r}"
+        f"the new cluster does not include the following etcd members: {left_out}. If you import them with a "
+        "different --initial-cluster, they will form separate clusters. To create a single cluster, import "
+        f"every member with --initial-cluster {initial_cluster_of(voters)!r}"
     )
 
 

@@ -1,7 +1,7 @@
-"""Finds the intact parts of a damaged log, and changes nothing.
+"""Finds the intact parts of a damaged log without modifying it.
 
-A batch can be verified with nothing but its segment's header, so the scan resumes at the next valid batch after any
-damage. Batches that follow each other without a gap form one part, which is read like a short log.
+Only the segment header is needed to verify a batch, so the scan can skip over damage and resume at the next valid
+batch. Each run of consecutive batches forms one part, which can be read as if it were a short log.
 """
 
 from __future__ import annotations
@@ -31,14 +31,14 @@ from zetcd.runtime.files.durable import File, FileSystem
 from zetcd.runtime.files.log_reader import LogReader, Segment
 from zetcd.runtime.files.log_scan import WINDOW_BYTES, read_padded, segment_names
 
-#: A bad sector makes a whole page of this size unreadable.
+#: The page size. A single bad sector makes an entire page unreadable.
 _PAGE_BYTES: Final = 4096
 
 
 def intact_parts(
     filesystem: FileSystem, directory: str, progress: Progress = no_progress
 ) -> list[LogContent]:
-    """Return the intact parts of the log in ``directory``, oldest first. The caller closes them."""
+    """Return the intact parts of the log in ``directory``, oldest first. The caller must close them."""
     parts: list[LogContent] = []
     segments: dict[int, Segment] = {}
     end: Cursor | None = None
@@ -65,7 +65,7 @@ def intact_parts(
 
 
 def run_of(log: LogIndex, source: Source) -> LogRun | None:
-    """Describe a log, or a part of one, for `zetcd.health.survivor`; None if it has no entries."""
+    """Summarize a full or partial log for `zetcd.health.survivor`. Return None if it has no entries."""
     indexes = range(log.first_index, log.last_index + 1)
     terms = []
     while indexes:
@@ -78,7 +78,7 @@ def run_of(log: LogIndex, source: Source) -> LogRun | None:
 
 
 def _index_before(batch: Batch, segment: SegmentHeader) -> LogIndex:
-    """Return the index of an empty log that ends just before ``batch``."""
+    """Return an empty log index positioned immediately before ``batch``."""
     header = batch.header
     if header.offset == SEGMENT_HEADER_BYTES:
         return LogIndex(first_index=segment.first_index, previous_term=segment.previous_term)
@@ -88,10 +88,10 @@ def _index_before(batch: Batch, segment: SegmentHeader) -> LogIndex:
 def _valid_batches(
     filesystem: FileSystem, directory: str, progress: Progress
 ) -> Iterator[tuple[SegmentHeader, int, Batch]]:
-    """Yield each valid batch with the header and the seed of its segment. A segment without a header is skipped."""
+    """Yield each valid batch along with its segment's header and seed, skipping segments that have no header."""
     names = segment_names(filesystem, directory)
     for count, name in enumerate(names, 1):
-        # A running member may release a segment meanwhile.
+        # If the member is running, it may release a segment during the scan.
         with (
             suppress(WalCorruption, FileNotFoundError),
             closing(filesystem.open(f"{directory}/{name}", is_read_only=True)) as file,
@@ -124,7 +124,7 @@ def _batches_in(file: File, segment: SegmentHeader, seed: int) -> Iterator[Batch
 
 
 def _read(file: File, size: int, offset: int) -> bytes:
-    """Return ``size`` bytes, with zeros in place of the pages that the disk cannot read."""
+    """Read ``size`` bytes, substituting zeros for any pages that cannot be read from disk."""
     try:
         return read_padded(file, size, offset)
     except OSError as error:

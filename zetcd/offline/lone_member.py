@@ -1,16 +1,16 @@
-"""Turns a stopped member into a single-member cluster, in place (``--force-new-cluster``).
+"""Converts a stopped member into a single-member cluster in place (``--force-new-cluster``).
 
-One batch at the end of the log removes the other members, as if this member had been elected and had committed it. So
-the member keeps its id, its cluster, its keys and leases, and no file is replaced. The batch also raises the revision,
-because clients may have seen later revisions than this member has.
+The other members are removed by appending a single batch to the log, as if this member had been elected leader and had
+committed the batch. As a result, the member id, cluster id, keys and leases are all preserved, and no files are
+replaced. The batch also bumps the revision, because clients may have seen revisions that never reached this member.
 
-After a power loss, the batch is either complete or torn, and the next start truncates a torn batch. The member is
-then alone, or its log is unchanged. Its new history id is stored first, so in the second case the other members
-ignore it until the command is run again.
+If the power fails, the batch is either fully written or torn, and a torn batch is truncated on the next startup. The
+conversion therefore either completes or leaves the log unchanged. In the latter case, the new history id has already
+been persisted, so the other members ignore this member until the command is run again.
 
-If the log is damaged, or other files reach further than it does, a checkpoint is made of all that can be recovered
-(`zetcd.offline.survey`). Then the log is set aside, and a new one continues from the checkpoint. A run that is
-interrupted in between leaves a log without a vote, and can be repeated.
+If the log is damaged, or other files contain more recent data, everything that can be recovered is saved to a
+checkpoint (`zetcd.offline.survey`). The log is then moved aside, and a new log is started from that checkpoint. An
+interruption between these last two steps leaves the member unable to vote, but the command can be run again.
 """
 
 from __future__ import annotations
@@ -59,23 +59,24 @@ from zetcd.runtime.lmdb.backend import LmdbBackend
 from zetcd.runtime.lmdb.checkpoint import LmdbSource
 from zetcd.supervision.repair_files import LEDGER_NAME, OTHERS_NAME
 
-#: A map size that is large enough for a copy of any store.
+#: An LMDB map size large enough to hold a copy of any store.
 _MAP_BYTES: Final = 1 << 40
-#: A running member is expected to accept a connection within this time.
+#: The connection timeout used to determine whether another member is running.
 _ANSWER_SECONDS: Final = 2.0
-#: The default revision bump. It equals about a day of 10,000 writes a second, more than a survivor can have missed.
+#: The default revision bump. It corresponds to about one day at 10,000 writes per second, which is more than a survivor
+#: could have missed.
 BUMP_REVISION: Final = 1_000_000_000
-#: The largest allowed bump. It is far below 2**53, the limit of exact integers in JavaScript clients.
+#: The maximum revision bump. It is well below 2**53, beyond which JavaScript clients cannot represent integers exactly.
 BUMP_REVISION_MAX: Final = 10**15
 _FILES: Final = OSFileSystem()
 
 
 class LoneMember(NamedTuple):
-    """The result of forcing a new cluster from one member."""
+    """The result of converting a member into a single-member cluster."""
 
     cluster_id: int
     member_id: NodeID
-    #: The removed members; empty if this member was already the only one.
+    #: The members that were removed. The list is empty if this member was already the only one in the cluster.
     removed: tuple[Member, ...]
     #: The data that was recovered, or None if nothing was changed.
     recovered: Recoverable | None = None
@@ -91,19 +92,21 @@ def make_lone(
     min_index: Index = 0,
     progress: Progress = no_progress,
 ) -> LoneMember:
-    """Remove all other members from a stopped member's cluster. This takes effect at its next start.
+    """Remove all other members from a stopped member's cluster, effective the next time the member starts.
 
     Args:
         paths: the member's directories.
-        bump: how much to raise the revision before compacting, or 0 not to. It is ignored if nothing else changes.
-        min_index: the entry up to which the member must recover. With 0, a damaged log or a known loss is refused.
-        progress: receives progress updates.
+        bump: the amount to add to the revision before compacting, or 0 to skip this step. It is ignored if no other
+            changes are needed.
+        min_index: the minimum log index that must be recovered. If it is 0, the operation fails when the log is damaged
+            or entries are known to be lost.
+        progress: a callback for progress updates.
 
     Raises:
-        DataDirMismatch: the member is running, was removed, or has no trustworthy data.
-        ForceRefused: enough other members run to be a majority with it, or it does not reach ``min_index``.
-        WalCorruption, NothingToRestore: its files are damaged.
-        DiskFailed, OSError: the disk failed.
+        DataDirMismatch: the member is running, has been removed from the cluster, or has no data that can be trusted.
+        ForceRefused: enough peers are running to form a majority with this member, or its data ends before
+            ``min_index``.
+        WalCorruption, NothingToRestore: the member's files are damaged. DiskFailed, OSError: a disk operation failed.
     """
     owned = _owned_file(paths)
     paths.refuse_mixed()
@@ -118,7 +121,7 @@ def make_lone(
 
 
 def _owned_file(paths: MemberPaths) -> Path:
-    """Return a file that the member has made in its log's directory."""
+    """Return a file in the log directory that was created by the member itself."""
     if holds_log(str(paths.wal_dir)):
         return min(e for e in paths.wal_dir.iterdir() if parse_segment_name(e.name) is not None)
     if not (paths.wal_dir / HISTORY_NAME).exists():
@@ -127,20 +130,22 @@ def _owned_file(paths: MemberPaths) -> Path:
 
 
 def _checked_identity(survey: Survey, min_index: Index) -> Identity:
-    """Return the member's identity, unless it would recover less than the administrator expects."""
+    """Check that the member can recover as much data as the administrator expects, and return its identity."""
     end = survey.recovery.recoverable
     if survey.log is None and has_later_format(_FILES, str(survey.paths.wal_dir)):
-        raise WalCorruption("the log has the format of a later version of zetcd; use that version")
+        raise WalCorruption(
+            "the log uses a format from a newer version of zetcd; run that version instead"
+        )
     if survey.identity is None or not end.index:
         if not end.lost_entries:
             _refuse_new_log(survey)
         raise loss_error(survey)
     if end.index < min_index:
         raise ForceRefused(
-            f"--min-index is {min_index}, but this member can recover only the entries up to {end.index}. "
-            "Nothing was changed. Compare the members again with: zetcd survivor"
+            f"--min-index is {min_index}, but this member can only recover entries up to index {end.index}. No "
+            "changes were made. To compare the members again, run: zetcd survivor"
         )
-    # A damaged log may have lost its end, and with it the record of how much was committed.
+    # A damaged log may have lost its tail, including the latest commit index.
     if (end.lost_entries or survey.log is None) and not min_index:
         raise unaccepted_loss(survey, "zetcdutl force-new-cluster")
     return survey.identity
@@ -172,7 +177,7 @@ def _force(survey: Survey, identity: Identity, bump: int, *, accepts_new_log: bo
 
 
 def _sufficient_log(survey: Survey) -> LogContent | None:
-    """Return the log if it can be continued, which means that a normal start would recover everything from it."""
+    """Return the existing log if it can be reused, meaning that a normal startup would recover all data from it."""
     log, recovery, end = survey.log, survey.recovery, survey.recovery.recoverable
     if log is None or not recovery.is_regular or (log.index.life.is_mute and log.is_outdated):
         return None
@@ -183,7 +188,10 @@ def _sufficient_log(survey: Survey) -> LogContent | None:
 
 
 def _rebuilt_members(survey: Survey) -> Mapping[NodeID, Member]:
-    """Return the members according to checkpoint and log, or none if a rebuild lacks keys or disk space."""
+    """Rebuild the store from the checkpoint and log, and return its members.
+
+    The result is empty if the rebuild fails because of missing encryption keys or insufficient disk space.
+    """
     try:
         with recovered_store(survey, survey.paths.data_dir) as store, store.read() as transaction:
             return load_members(transaction)
@@ -192,38 +200,39 @@ def _rebuilt_members(survey: Survey) -> Mapping[NodeID, Member]:
 
 
 def _refuse_new_log(survey: Survey) -> None:
-    """Refuse a new log with which the member could never vote, unless it replaces this member's damaged log."""
+    """Reject a new log that was never admitted to the quorum, unless it replaces this member's damaged log."""
     log = survey.log
     if log is not None and log.index.life.is_mute and not log.is_outdated:
         raise DataDirMismatch(
-            "this member had lost its disk, or was new, and had not received everything from the others "
-            "yet. Use another member that has survived, or restore the newest backup. If you have "
-            "neither, zetcd survivor shows what this member has, and the command that continues with it"
+            "this member is new or lost its disk, and it never finished catching up with the other members. Use "
+            "a different surviving member, or restore the latest backup. If neither is available, run zetcd "
+            "survivor to see what data this member has and which command will recover the cluster from it"
         )
 
 
 def _refuse_removed(conf: ConfState, own: NodeID) -> None:
     if own not in (*conf.voters, *conf.learners):
         raise DataDirMismatch(
-            "the others had removed this member, or its data ends before it joined. Use another member, "
-            "or save this member's data: zetcdutl export, zetcdutl snapshot restore"
+            "this member was removed from the cluster, or its data ends before the point at which it joined. "
+            "Use a different member, or recover this member's data with zetcdutl export followed by zetcdutl "
+            "snapshot restore"
         )
 
 
 def _refuse_majority(conf: ConfState, own: NodeID, members: Mapping[NodeID, Member]) -> None:
-    """Refuse to remove members that could still serve, because they would stop on learning of their removal.
+    """Refuse to remove members that could still serve clients, since removing them would make them shut down.
 
     Raises:
-        ForceRefused: enough of them answer, together with this one.
+        ForceRefused: enough peers are reachable to form a majority with this member.
     """
     voters = [each for each in conf.voters if each != own and each in members]
     there = [each for each in voters if any(map(_is_answered, members[each].peer_urls))]
     if there and quorum.has_majority(conf.voters, {own, *there}):
         shown = ", ".join(f"{members[each].name} ({members[each].peer_urls[0]})" for each in there)
         raise ForceRefused(
-            f"other members still run: {shown}. They would be removed. If they have lost their data "
-            "(zetcdctl status shows them as recovering), stop them and try again. If they still have "
-            "their data, they form a majority with this member: start this member as it is"
+            f"other members are still running and would be removed: {shown}. If they have lost their data "
+            "(zetcdctl status shows them as recovering), stop them and try again. If they still have their "
+            "data, they can form a majority with this member, so start this member normally instead"
         )
 
 
@@ -245,10 +254,10 @@ def _conf_at_end(log: LogContent) -> ConfState:
 
 
 def _write_checkpoint(survey: Survey, identity: Identity, store: LmdbBackend) -> SnapshotMetadata:
-    """Save the recovered store as a checkpoint, which the next start restores if the member's store is behind."""
+    """Save the recovered store as a checkpoint, to be restored on startup if the member's store is behind."""
     paths, recovery = survey.paths, survey.recovery
     files = CheckpointFiles(_FILES, str(paths.checkpoint_dir), identity.cluster_id)
-    # Pages can be copied without the encryption key.
+    # Copying raw pages does not require the encryption key.
     snapshot = files.make(LmdbSource(store, map_bytes=_MAP_BYTES), has_pages=True).snapshot
     if recovery.runs or recovery.base is None or recovery.base.source is not Source.STORE:
         with suppress(FileNotFoundError):
@@ -257,13 +266,13 @@ def _write_checkpoint(survey: Survey, identity: Identity, store: LmdbBackend) ->
 
 
 def _forget_repairs(paths: MemberPaths) -> None:
-    """Clear the repair records, so that the member neither waits for its peers nor gives up due to earlier repairs."""
+    """Clear the repair records so that the member does not wait for peers or give up because of past repairs."""
     (paths.data_dir / DAMAGED_NAME / LEDGER_NAME).unlink(missing_ok=True)
     (paths.wal_dir / OTHERS_NAME).unlink(missing_ok=True)
 
 
 def _bump_batch(amount: int) -> bytes:
-    """Return the data of the entry that raises the revision; no member waits for its result."""
+    """Return the payload of the log entry that bumps the revision. No member waits for the entry's result."""
     nobody = Origin(0, ActorRole.APPLY, 0, 0)
     needs = Requirement(LOG_VERSION_CLUSTER, first_release_with(LOG_VERSION_CLUSTER))
     return encode(
@@ -278,7 +287,10 @@ def _write(
     snapshot: SnapshotMetadata | None,
     bump: int,
 ) -> None:
-    """Begin a new history, and append one batch that removes the other members. A ``snapshot`` starts a new log."""
+    """Start a new cluster history and append a batch that removes the other members.
+
+    If ``snapshot`` is given, a new log is started from it.
+    """
     directory, end, own = str(survey.paths.wal_dir), survey.recovery.recoverable, identity.member_id
     options = LogOptions(cluster_id=identity.cluster_id, member_id=own)
     if snapshot is not None:
@@ -287,7 +299,7 @@ def _write(
             directory,
             f"{directory}/{DAMAGED_NAME}/log-{datetime.now(UTC):%Y%m%dT%H%M%S.%fZ}",
         )
-        # Passing ``place`` makes the new log inherit the history of the log that it replaces.
+        # Pass ``place`` so that the new log inherits the cluster history from the log that it replaces.
         options = LogOptions(cluster_id=identity.cluster_id, member_id=own, place=lambda: 0)
     term = max(survey.term, end.term) + 1
     proposal = _bump_batch(bump) if bump else b""

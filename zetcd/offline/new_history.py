@@ -1,4 +1,7 @@
-"""Starts a new cluster history after a restore, an import or a forced new cluster, and dismisses foreign histories."""
+"""Starts a new cluster history after a restore, an import or a forced new cluster.
+
+This module can also make a member ignore a history other than its own.
+"""
 
 from __future__ import annotations
 
@@ -33,16 +36,17 @@ from zetcd.runtime.files.runtime_directory import DataDirectory
 
 
 def content_digest(transaction: ReadTransaction) -> bytes:
-    """Return SHA-256 of the revision, the live keys, the leases and the users of a store.
+    """Return a SHA-256 digest of a store's revision, live keys, leases and users.
 
-    It leaves out what differs between the members of one etcd: compaction progress and remaining TTLs.
+    Compaction progress and remaining TTLs are excluded from the digest because they vary between members of the same
+    etcd cluster.
     """
     revision = load_state(transaction).current_revision
     auth = AuthTables(transaction)
     leases = sorted(lease.id for lease in load_leases(transaction))
     digest = hashlib.sha256(encode((revision, leases, auth.state().is_enabled, users_digest(auth))))
     if load_record(transaction).is_standby:
-        # Members that were restored with and without --standby must not form a cluster.
+        # Members restored with --standby must not form a cluster with members restored without it.
         digest.update(b"standby")
     index, bound = transaction.table(Table.INDEX), entry_bound(revision)
     changes = transaction.table(Table.REV).scan(pack_key(0, 0), pack_key(revision + 1, 0))
@@ -55,14 +59,14 @@ def content_digest(transaction: ReadTransaction) -> bytes:
 
 
 def restored_history(origin: HistoryOrigin, digest: bytes, parent: int) -> HistoryState:
-    """Return the history of a restored member. The first leader chooses its id."""
+    """Return the history state for a restored member. The history id is assigned later by the first leader."""
     return HistoryState(History(0, origin, _now_ms(), parent, digest=digest))
 
 
 def forced_history(
     storage: LogStorage, member_id: NodeID, fork_index: Index, term: Term
 ) -> HistoryState:
-    """Return the history of a member that continues alone after ``fork_index``."""
+    """Return the history state for a single-member cluster that was forced at ``fork_index``."""
     history = History(
         secrets.randbits(64) or 1,
         HistoryOrigin.FORCED,
@@ -83,9 +87,9 @@ def dismiss(paths: MemberPaths, history_id: int) -> None:
     """Make a stopped member permanently ignore an older cluster history that it has encountered.
 
     Raises:
-        DataDirMismatch: the member runs, or has no log.
-        InvalidArgument: it has not met that history.
-        WalCorruption: its file ``history`` is damaged.
+        DataDirMismatch: the member is running or has no log.
+        InvalidArgument: the member has not encountered the given history.
+        WalCorruption: the member's ``history`` file is damaged.
     """
     if not holds_log(str(paths.wal_dir)):
         raise no_log(paths)
@@ -103,7 +107,11 @@ def dismiss(paths: MemberPaths, history_id: int) -> None:
 
 
 def _not_met(history_id: int, state: HistoryState) -> InvalidArgument:
-    met = "no history" if state.older is None else f"the history {state.older.history.id:016x}"
+    met = (
+        "not blocked by any other history"
+        if state.older is None
+        else f"blocked by a different history, {state.older.history.id:016x}"
+    )
     return InvalidArgument(
-        f"cannot dismiss the history {history_id:016x}: this member yields to {met}. Nothing was changed"
+        f"cannot dismiss history {history_id:016x}: this member is {met}. No changes were made"
     )

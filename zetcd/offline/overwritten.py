@@ -1,12 +1,12 @@
-"""Lets a member start after its data directory was overwritten with an earlier copy.
+"""Allows a member to start after its data directory has been overwritten with an earlier copy.
 
-kubeadm copies the directory while the member runs. When an upgrade fails, it removes ``member/`` and copies its
-backup over the rest. The store may then have torn pages. The log ends where the copy does, and the segments that were
-begun later lie behind a gap.
+kubeadm backs up the data directory while the member is running. If an upgrade fails, kubeadm deletes ``member/`` and
+copies the backup over the remaining files. This can leave torn pages in the store. It also leaves a gap in the log
+between the end of the backup and any segments that were created later.
 
-The member returns to its state at the time of the copy. Entries that it acknowledged later are lost, so it cannot
-vote until a leader has refilled its log. Each step can be repeated after a crash, because the copy stays detectable
-until the member has stamped its start.
+The member is rolled back to its state at the time of the copy. Any entries that it acknowledged after that point are
+lost, so it cannot vote until a leader has brought its log up to date. Every step can be retried after a crash, because
+the overwrite remains detectable until the member updates its stamp files on startup.
 """
 
 from __future__ import annotations
@@ -34,11 +34,11 @@ from zetcd.runtime.lmdb import trust as lmdb_trust
 
 
 def return_to_copy(paths: MemberPaths) -> None:
-    """Roll a stopped member's files back to the state of the copy.
+    """Roll back a stopped member's files to the point at which the copy was taken.
 
     Raises:
-        WalCorruption: not even the beginning of the log is whole.
-        OSError: the disk failed.
+        WalCorruption: the log is damaged from the very beginning.
+        OSError: a disk operation failed.
     """
     if paths.disk_store_dir.is_dir():
         lmdb_trust.distrust(paths.disk_store_dir)
@@ -62,7 +62,7 @@ def return_to_copy(paths: MemberPaths) -> None:
 
 
 def _end_before_damage(wal_dir: Path) -> tuple[str, int] | None:
-    """Return the segment and offset where the log's intact part ends, or None if no truncation is needed."""
+    """Return the segment and offset at which to truncate a damaged log, or None if no truncation is needed."""
     name, end = "", None
     with suppress(WalCorruption):
         for event in LogScan(OSFileSystem(), str(wal_dir)).events():
@@ -75,10 +75,10 @@ def _end_before_damage(wal_dir: Path) -> tuple[str, int] | None:
 
 
 def _cut(wal_dir: Path, name: str, offset: int) -> str:
-    """Truncate the log; return the directory to which any later segments were moved."""
+    """Truncate the log, move any later segments aside, and return the directory that they were moved to."""
     later = [each for each in segment_names(OSFileSystem(), str(wal_dir)) if each > name]
     aside = _move_aside(wal_dir, later, wal_dir)
-    # Recovery extends a truncated segment to its full length again.
+    # Log recovery will extend the truncated segment back to its full size.
     with (wal_dir / name).open("r+b") as segment:
         segment.truncate(offset)
         os.fsync(segment.fileno())
@@ -86,9 +86,11 @@ def _cut(wal_dir: Path, name: str, offset: int) -> str:
 
 
 def _move_later_checkpoints(paths: MemberPaths, log: LogContent) -> None:
-    """Set aside checkpoints that are ahead of the log when no leader can refill it.
+    """Move aside any checkpoints that are ahead of the log.
 
-    A store rebuilt from such a checkpoint would skip new writes.
+    This is used when there is no leader to supply the missing entries.
+
+    If the store were rebuilt from a checkpoint that is ahead of the log, it would skip new writes.
     """
     directory = paths.checkpoint_dir
     names = CheckpointFiles(OSFileSystem(), str(directory), log.cluster_id).names()
@@ -97,7 +99,7 @@ def _move_later_checkpoints(paths: MemberPaths, log: LogContent) -> None:
 
 
 def _move_aside(directory: Path, names: list[str], parent: Path) -> str:
-    """Move files into a new directory under ``parent``, and return that directory unless there were no files."""
+    """Move files to a new directory under ``parent``. Return its path, or an empty string if there are no files."""
     if not names:
         return ""
     files = OSFileSystem()

@@ -1,4 +1,4 @@
-"""Ensures that files written by root in a member's directories belong to the member's user."""
+"""Ensures that files created by root in a member's directories are owned by the user that the member runs as."""
 
 from __future__ import annotations
 
@@ -12,13 +12,14 @@ _ROOT = 0
 
 @contextmanager
 def as_owner_of(path: Path) -> Iterator[None]:
-    """When running as root, switch to the user and group that own ``path``. Otherwise do nothing.
+    """Temporarily switch to the user and group that own ``path``. Do nothing unless running as root.
 
     Args:
-        path: a file that the member created itself, because its directories may have another owner.
+        path: a file created by the member itself. The member's directories are not suitable because they may have a
+            different owner.
 
     Raises:
-        OSError: there is no such path.
+        OSError: the path does not exist.
     """
     if os.geteuid() != _ROOT:
         yield

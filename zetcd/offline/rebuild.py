@@ -1,7 +1,8 @@
-"""Opens a store with all of a stopped member's recoverable data, following the recovery plan of a `Survey`.
+"""Opens a store containing all of a stopped member's recoverable data, using the plan from a `Survey`.
 
-All log entries are applied, because the last ones may have been acknowledged to clients without this member's
-knowledge. If there is no intact log and the store never held a key, `NothingToRestore` is raised.
+Every log entry is applied, because the most recent entries may have been acknowledged to clients before this member
+learned that they were committed. `NothingToRestore` is raised if there is no intact log and no key has ever been
+written to the store.
 """
 
 from __future__ import annotations
@@ -43,28 +44,30 @@ def everything_of(
     progress: Progress = no_progress,
     min_index: Index = 0,
 ) -> Iterator[LmdbBackend]:
-    """Open a store with all of a stopped member's recoverable data, without changing its files.
+    """Open a store containing all of a stopped member's recoverable data, without modifying the member's files.
 
     Args:
-        paths: the directories of the member, which must not start meanwhile.
-        scratch: where a store may be rebuilt.
-        say: receives a message about each sign of an unclean stop.
-        progress: receives progress updates.
-        min_index: the entry up to which the member must recover. With 0, the remains of damaged files are refused.
+        paths: the member's directories. The member must remain stopped while the store is open.
+        scratch: the directory in which to rebuild the store, if necessary.
+        say: a callback that is passed a message for each sign of an unclean shutdown.
+        progress: a callback for progress updates.
+        min_index: the minimum log index that must be recovered. If it is 0, partial data salvaged from damaged files is
+            not accepted.
 
     Raises:
-        DataDirMismatch, WalCorruption, NothingToRestore: too little can be recovered; the text says why.
-        OSError: there is no room to rebuild the store.
+        DataDirMismatch, WalCorruption, NothingToRestore: not enough data can be recovered. The error message gives the
+        reason.
+        OSError: there is not enough disk space to rebuild the store.
     """
     with closing(Survey(paths, progress)) as survey:
         recovery, end = survey.recovery, survey.recovery.recoverable
         if survey.store_problem:
-            say(f"{survey.store_problem}; it is rebuilt from the other files")
+            say(f"{survey.store_problem}; rebuilding the store from the other files")
         if recovery.base is None and not recovery.runs:
             raise loss_error(survey)
         if end.index < min_index:
             raise NothingToRestore(
-                f"--min-index is {min_index}, but this member can recover only the entries up to {end.index}"
+                f"--min-index is {min_index}, but this member can only recover entries up to index {end.index}"
             )
         if end.index and not min_index and _has_only_remains(survey):
             raise unaccepted_loss(survey, "zetcdutl export")
@@ -72,15 +75,20 @@ def everything_of(
             if not end.is_intact:
                 reason = (survey.log and survey.log.why_incomplete()) or loss_error(survey).detail
                 _refuse_empty(store, reason)
-                say(f"this member may lack the last writes: {reason}")
+                say(f"this member may be missing the most recent writes: {reason}")
             if survey.store_problem or not end.is_intact:
-                lost = f"; {end.lost_entries} later entries are lost" if end.lost_entries else ""
-                say(f"entries up to {end.index} are recovered from: {', '.join(end.sources)}{lost}")
+                lost = f"; {end.lost_entries} later entries were lost" if end.lost_entries else ""
+                say(
+                    f"recovered entries up to index {end.index} from: {', '.join(end.sources)}{lost}"
+                )
             yield store
 
 
 def _has_only_remains(survey: Survey) -> bool:
-    """Return whether an export could lack far more than the last few writes, which makes it unsafe for scripts."""
+    """Return whether an export could be missing substantially more data than just the latest writes.
+
+    Such an export is not safe for scripts to rely on.
+    """
     log, recovery = survey.log, survey.recovery
     if log is None:
         return not survey.has_own_store
@@ -89,27 +97,30 @@ def _has_only_remains(survey: Survey) -> bool:
 
 
 def unaccepted_loss(survey: Survey, command: str) -> ZetcdError:
-    """Return `loss_error`, with a hint about the option that makes ``command`` accept the loss."""
+    """Return the error from `loss_error`, with a hint on how to make ``command`` proceed despite the data loss."""
     error, end = loss_error(survey), survey.recovery.recoverable
-    lost = f"at least {end.lost_entries} committed ones" if end.lost_entries else "any later ones"
+    lost = (
+        f"at least {end.lost_entries} committed entries"
+        if end.lost_entries
+        else "any later entries"
+    )
     return type(error)(
-        f"{error.detail}. To keep the entries up to {end.index} and lose {lost}, "
-        f"run {command} with --min-index {end.index}"
+        f"{error.detail}. To recover the entries up to index {end.index} and accept the loss of {lost}, run "
+        f"{command} with --min-index {end.index}"
     )
 
 
 def loss_error(survey: Survey) -> ZetcdError:
-    """Return the error that says which damaged or missing file keeps the member from recovering more."""
+    """Return an error that identifies which damaged or missing file is limiting the recovery."""
     if survey.log is None:
         return survey.log_error or no_log(survey.paths)
-    log, found = survey.log.index, "; ".join(survey.checkpoint_problems) or "there is none"
+    log, found = survey.log.index, "; ".join(survey.checkpoint_problems) or "none found"
     if reason := survey.log.why_incomplete() if log.first_index == 1 else "":
         return NothingToRestore(f"{reason}; {OTHER_WAYS}")
     return NothingToRestore(
-        f"the log has entries {log.first_index} to {log.last_index}, but the state before them is "
-        f"missing: it needs a checkpoint at {log.first_index - 1} or above in "
-        f"{survey.paths.checkpoint_dir} ({found}). If a copy of that directory exists, put its files "
-        f"back; otherwise {OTHER_WAYS}"
+        f"the log contains entries {log.first_index} to {log.last_index}, but the state before them is missing. "
+        f"A checkpoint at index {log.first_index - 1} or later is required in {survey.paths.checkpoint_dir} "
+        f"({found}). If you have a copy of that directory, restore its files; otherwise {OTHER_WAYS}"
     )
 
 
@@ -117,7 +128,7 @@ def loss_error(survey: Survey) -> ZetcdError:
 def recovered_store(
     survey: Survey, scratch: Path, *, has_values: bool = True
 ) -> Iterator[LmdbBackend]:
-    """Open the survey's recovered store for reading, building it in ``scratch`` if necessary."""
+    """Open the recovered store for reading, first building it in ``scratch`` if the survey requires a rebuild."""
     base, runs = survey.recovery.base, survey.recovery.runs
     if base is not None and base not in survey.checkpoints and not runs:
         with closing(open_store(Path(base.path), has_values=has_values)) as store:

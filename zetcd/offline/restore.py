@@ -1,7 +1,7 @@
-"""Creates the data directory for a member of a new cluster from a snapshot file.
+"""Restores a snapshot file into a data directory for a member of a new cluster.
 
-A marker file keeps a member from starting until all the data is on disk. A marker is used instead of an atomic
-rename so that the directory can be a symbolic link or a mount point.
+A marker file prevents the member from starting until all of the data is on disk. Unlike an atomic rename, this works
+even if the directory is a symbolic link or a mount point.
 """
 
 from __future__ import annotations
@@ -41,7 +41,7 @@ from zetcd.runtime.files.stamps import Parts, stamp_new
 from zetcd.runtime.lmdb.backend import LmdbBackend
 from zetcd.runtime.lmdb.checkpoint import LmdbSource
 
-#: Entries that even an empty file system has in its root directory.
+#: Entries that exist in the root directory of a file system even when it is empty.
 _OF_THE_DISK: Final = ("lost+found",)
 
 
@@ -51,12 +51,12 @@ def restore(
     options: ImportOptions,
     origin: HistoryOrigin = HistoryOrigin.RESTORED,
 ) -> StoreState:
-    """Create a member's data from a snapshot file, and return the state of its store.
+    """Populate a member's directories from a snapshot file and return the state of the restored store.
 
     Raises:
-        DataDirMismatch: one of its directories cannot be used, or is not empty.
-        CorruptSnapshot: the file is damaged; nothing is left behind.
-        OSError: the disk failed.
+        DataDirMismatch: one of the member's directories is unusable or not empty.
+        CorruptSnapshot: the snapshot file is damaged. Any partially restored data is removed.
+        OSError: a disk operation failed.
     """
 
     def fill(tables: Path) -> LmdbBackend:
@@ -66,19 +66,21 @@ def restore(
 
 
 def restore_standby(config: Config, reader: BoltReader) -> StoreState:
-    """Create the data of a standby member that follows the snapshot's cluster; raises as `restore`.
+    """Restore a snapshot for a standby member that will replicate from the snapshot's source cluster.
+
+    This function can also raise the same exceptions as `restore`.
 
     Raises:
-        InvalidArgument: the two clusters could not be told apart.
+        InvalidArgument: the standby cannot be distinguished from the source cluster.
     """
     source = member_ids_of(reader)
     if not source:
         raise InvalidArgument(
-            "--standby needs a snapshot that names its members: take one with etcdctl snapshot save"
+            "--standby requires a snapshot that includes the member list; create one with etcdctl snapshot save"
         )
     if any(each.id in source for each in founders_of(config)):
         raise InvalidArgument(
-            "a standby's ids must differ from its source's: give it another --initial-cluster-token"
+            "a standby must not have the same member ids as its source; use a different --initial-cluster-token"
         )
 
     def fill(tables: Path) -> LmdbBackend:
@@ -93,17 +95,19 @@ def make_member(
     origin: HistoryOrigin = HistoryOrigin.RESTORED,
     parent: int = 0,
 ) -> StoreState:
-    """Create the data of a new cluster's member, and return the state of its store.
+    """Create the data files for a member of a new cluster and return the state of its store.
 
     Args:
         config: the member's configuration.
-        fill: makes its store in an empty directory: at `restored_index`, with the founders as members.
-        origin: how its history begins.
-        parent: id of the history that the store is from, or 0 if unknown.
+        fill: a function that creates the store in an empty directory. The store must be at `restored_index` and list
+            the founders as its members.
+        origin: how the new cluster history originated.
+        parent: the id of the history that the data came from, or 0 if unknown.
 
     Raises:
-        DataDirMismatch: one of its directories cannot be used, or is not empty.
-        OSError: the disk failed; then, and if ``fill`` raises, nothing is left behind.
+        DataDirMismatch: one of the member's directories is unusable or not empty.
+        OSError: a disk operation failed. All newly created files are removed after this error or any exception from
+            ``fill``.
     """
     data_dir, wal_dir = Path(config.data_dir), Path(config.wal_dir)
     made = [each for each in (data_dir, wal_dir) if not each.exists()]
@@ -129,11 +133,11 @@ def make_member(
 
 def _check_empty(path: Path, key: str) -> None:
     if path.is_dir() and any(each.name not in _OF_THE_DISK for each in path.iterdir()):
-        raise DataDirMismatch(f"{key} {str(path)!r} is not empty; name a new one")
+        raise DataDirMismatch(f"{key} {str(path)!r} is not empty; specify a new directory")
 
 
 def _clear(directory: Path, *, is_made: bool) -> None:
-    """Remove what was created in a directory, and the directory itself if it was created too."""
+    """Remove the files created by a restore. If the restore also created the directory, remove that too."""
     if is_made:
         shutil.rmtree(directory, ignore_errors=True)
     elif directory.is_dir():
@@ -167,15 +171,15 @@ def _make(
 
 
 def founders_of(config: Config) -> tuple[Member, ...]:
-    """Return the members that a new cluster begins with."""
+    """Return the initial members of a new cluster."""
     return tuple(Member(each.id, each.name, each.peer_urls) for each in config.initial_members())
 
 
 def restored_index(founders: tuple[Member, ...]) -> int:
-    """Return the index of a restored store, which follows the cluster's bootstrap entries.
+    """Return the log index to assign to a restored store: the first index after the bootstrap entries.
 
-    A member that loses its disk rewrites the bootstrap entries. The index must be higher than theirs, or that
-    member would not be sent a checkpoint.
+    A member that loses its disk recreates the bootstrap entries. Unless the restored store has a higher index than
+    those entries, such a member would not be sent a checkpoint.
     """
     return len(founders) + 1
 
@@ -187,14 +191,17 @@ def _imported(
     options: ImportOptions,
     source: tuple[int, ...] = (),
 ) -> LmdbBackend:
-    """Import a snapshot file into a new store, which becomes a standby's if ``source`` lists the source's members."""
+    """Import a snapshot file into a new store.
+
+    If ``source`` lists the members of a source cluster, the store is marked as a standby.
+    """
     keys = keys_of_environment(config.encryption_key_file)
     backend = LmdbBackend(tables, map_bytes=_map_bytes(config, reader), keys=keys)
     try:
         founders = founders_of(config)
         initialise(backend, Identity(config.cluster_id(), config.member_id()), founders)
         with backend.write() as transaction:
-            # Without compression, data that used to fit in the quota could exceed it.
+            # Enable compression, because data that previously fit within the quota might otherwise exceed it.
             transaction.convert(has_checksums=True)
             if keys is not None:
                 save_encryption_keys(transaction, (keys.current,))
@@ -215,22 +222,22 @@ def _imported(
 
 
 def _map_bytes(config: Config, reader: BoltReader) -> int:
-    """Return a map size that includes room for the index, which etcd keeps in memory."""
+    """Return an LMDB map size with extra room for the key index, which etcd keeps in memory instead of on disk."""
     return max(config.map_bytes(), 4 * reader.data_bytes)
 
 
 def _checkpoint(config: Config, work: Path, backend: LmdbBackend) -> SnapshotMetadata:
-    """Make the checkpoint that the member starts from."""
+    """Create the member's initial checkpoint."""
     files = CheckpointFiles(OSFileSystem(), str(work / "member" / "snap"), config.cluster_id())
     (work / "member").mkdir(mode=0o700)
     return files.make(LmdbSource(backend, map_bytes=config.map_bytes())).snapshot
 
 
 def _log(config: Config, snapshot: SnapshotMetadata, revision: int, history: HistoryState) -> None:
-    """Create a log that starts after the checkpoint, as if a leader had sent that checkpoint.
+    """Create a log that starts after the checkpoint, as if the checkpoint had been received from a leader.
 
-    The log must not contain the bootstrap entries. Otherwise a member that is added later would receive them instead of
-    the checkpoint, and would lack the restored data.
+    The log must not contain the bootstrap entries. If it did, a member added later would receive those entries instead
+    of the checkpoint and would be missing the restored data.
     """
     storage = open_log(
         OSFileSystem(),

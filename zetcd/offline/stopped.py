@@ -1,4 +1,4 @@
-"""Exports and defragments the store of a stopped member."""
+"""Exports or defragments a stopped member's store."""
 
 from __future__ import annotations
 
@@ -26,7 +26,7 @@ from zetcd.runtime.lmdb.defragmentation import DefragmentableStore
 from zetcd.runtime.lmdb.failures import is_damage
 
 _CHUNK_BYTES: Final = 4 * 1024 * 1024
-#: A map size that is large enough for any store.
+#: An LMDB map size large enough for any store.
 _MAP_BYTES: Final = 1 << 40
 
 
@@ -37,19 +37,19 @@ def export(
     progress: Progress = no_progress,
     min_index: int = 0,
 ) -> int:
-    """Export all of a stopped member's data as an etcd snapshot file; return the file's size.
+    """Export all of a stopped member's data to an etcd snapshot file and return the file size.
 
     Args:
         paths: the member's directories.
         path: the file to write.
-        say: receives a message about each sign of an unclean stop.
-        progress: receives progress updates.
+        say: a callback that is passed a message for each sign of an unclean shutdown.
+        progress: a callback for progress updates.
         min_index: see `everything_of`.
 
     Raises:
-        DataDirMismatch: the member is running, or has no data.
-        WalCorruption, NothingToRestore: neither its store nor log and checkpoints are intact.
-        OSError: the file cannot be written, or there is no room to rebuild the store beside it.
+        DataDirMismatch: the member is running or has no data.
+        WalCorruption, NothingToRestore: the store is not intact and cannot be rebuilt from the log and checkpoints.
+        OSError: the output file cannot be written, or its directory does not have enough space to rebuild the store.
     """
     with (
         held_still(paths),
@@ -61,7 +61,9 @@ def export(
 
 @contextmanager
 def snapshot_file(path: Path) -> Iterator[Callable[[LmdbBackend], int]]:
-    """Yield a function that writes a store as an etcd snapshot and returns its size. Only success creates ``path``.
+    """Yield a function that writes a store to an etcd snapshot file and returns the file size.
+
+    The file is created at ``path`` only if the operation succeeds.
 
     Raises:
         OSError: the file cannot be written.
@@ -78,7 +80,7 @@ def snapshot_file(path: Path) -> Iterator[Callable[[LmdbBackend], int]]:
 
 
 def _write(backend: LmdbBackend, descriptor: int) -> int:
-    """Durably write the tables followed by their digest; return the file's size."""
+    """Write the tables followed by their digest, sync the file to disk, and return the file size."""
     with backend.read() as transaction:
         exporting = Export(
             transaction, lambda content, offset: os.pwrite(descriptor, content, offset)
@@ -94,12 +96,12 @@ def _write(backend: LmdbBackend, descriptor: int) -> int:
 
 
 def defragment(paths: MemberPaths, progress: Progress = no_progress) -> tuple[int, int]:
-    """Defragment a stopped member's store; return the file's size before and after.
+    """Defragment a stopped member's store and return the old and new file sizes.
 
     Raises:
-        DataDirMismatch: the member is running or missing, or its store cannot be trusted.
-        CorruptStore: its store is damaged.
-        OSError: there is no room for a second file.
+        DataDirMismatch: the member is running or does not exist, or its store cannot be trusted.
+        CorruptStore: the store is damaged.
+        OSError: there is not enough disk space for a second copy of the store.
     """
     if not (paths.store_dir / "data.mdb").exists() and not holds_log(str(paths.wal_dir)):
         raise no_log(paths)
@@ -107,8 +109,8 @@ def defragment(paths: MemberPaths, progress: Progress = no_progress) -> tuple[in
         paths.save_store()
         if not lmdb_trust.is_trusted(paths.store_dir, lmdb_trust.witness(paths.store_dir)):
             raise DataDirMismatch(
-                f"the store in {paths.store_dir} is gone, or was not closed before the machine stopped: the next "
-                "start of the member rebuilds it without free pages"
+                f"the store in {paths.store_dir} is missing or was not closed before the machine went down; it "
+                "will be rebuilt without free pages the next time the member starts"
             )
         if problem := probe(paths.store_dir, progress):
             raise _damaged(paths, problem)

@@ -1,8 +1,8 @@
-"""Finds all data that can be recovered from a member's files, including damaged files and those set aside.
+"""Finds all recoverable data in a member's files, including files that are damaged or were moved aside.
 
-`zetcd survivor`, ``zetcdutl export`` and ``zetcdutl force-new-cluster`` all start from one `Survey`, so the last two
-recover what the first one shows. A survey changes nothing. The supervisor of a member without a leader runs this
-module as a program (`zetcd.supervision.recoverable`).
+`zetcd survivor`, ``zetcdutl export`` and ``zetcdutl force-new-cluster`` all use `Survey`, so the data that the latter
+two recover matches what `zetcd survivor` reports. A survey never modifies any files. When a member has no leader, its
+supervisor runs this module as a separate program (`zetcd.supervision.recoverable`).
 """
 
 from __future__ import annotations
@@ -39,19 +39,19 @@ from zetcd.runtime.lmdb import trust as lmdb_trust
 from zetcd.runtime.processes.process import die_with_parent
 
 OTHER_WAYS: Final = (
-    "use another member that has survived, or restore the newest backup: zetcdutl snapshot restore"
+    "use a different surviving member, or restore the latest backup with zetcdutl snapshot restore"
 )
 _FILES: Final = OSFileSystem()
 
 
 def why_untrusted(paths: MemberPaths, progress: Progress = no_progress) -> str:
-    """Return why the store of a stopped member cannot be trusted; empty if it can."""
+    """Return the reason why a stopped member's store cannot be trusted, or an empty string if it is trustworthy."""
     if not (paths.store_dir / TABLES_NAME).exists():
-        return f"there is no store in {paths.store_dir}"
+        return f"no store found in {paths.store_dir}"
     if not lmdb_trust.is_trusted(paths.store_dir, lmdb_trust.witness(paths.store_dir)):
         return (
-            f"the store in {paths.store_dir} may lack the last writes: it was not closed, and the "
-            "machine, the disk or its mount has changed"
+            f"the store in {paths.store_dir} may be missing recent writes because it was not closed cleanly, and "
+            "the machine, disk or mount has changed since then"
         )
     return probe(paths.store_dir, progress)
 
@@ -60,8 +60,8 @@ def whole_log(paths: MemberPaths, progress: Progress = no_progress) -> LogConten
     """Read and verify the log.
 
     Raises:
-        DataDirMismatch: there is no log.
-        WalCorruption: it is damaged; the text says where, and what else may help.
+        DataDirMismatch: the log does not exist.
+        WalCorruption: the log is damaged. The error message gives the location and suggests other ways to recover.
     """
     try:
         log = read_log(_FILES, str(paths.wal_dir), progress) if paths.wal_dir.is_dir() else None
@@ -73,15 +73,15 @@ def whole_log(paths: MemberPaths, progress: Progress = no_progress) -> LogConten
 
 
 def no_log(paths: MemberPaths) -> DataDirMismatch:
-    """Return the error for a directory that does not belong to a member."""
+    """Return the error to raise when a directory does not contain a member's log."""
     return DataDirMismatch(
-        f"there is no log of a member in {paths.wal_dir}: name its data directory, and its --wal-dir if "
-        "the log is elsewhere"
+        f"no write-ahead log found in {paths.wal_dir}; specify the member's data directory, and also pass "
+        "--wal-dir if the log is stored elsewhere"
     )
 
 
 def _damage_of(error: WalCorruption | CorruptCheckpoint | OSError) -> str:
-    """Describe the damage that an error shows. Any other error, such as a missing permission, is raised again."""
+    """Describe the damage indicated by an error. Re-raise any other error, such as a permission error."""
     if not isinstance(error, OSError):
         return error.detail
     if error.errno not in (errno.EIO, errno.ENOENT):
@@ -90,7 +90,7 @@ def _damage_of(error: WalCorruption | CorruptCheckpoint | OSError) -> str:
 
 
 class Survey:
-    """The usable files of one member, and the plan that recovers the most from them."""
+    """An inventory of a member's usable files, with a plan for recovering as much data from them as possible."""
 
     def __init__(
         self,
@@ -98,23 +98,25 @@ class Survey:
         progress: Progress = no_progress,
         running: ActorStates | None = None,
     ) -> None:
-        """Read the files. For a ``running`` member, use the apply actor's report instead of opening the store.
+        """Read the member's files.
+
+        For a ``running`` member, use the apply actor's report instead of opening the store.
 
         Raises:
-            OSError: a file cannot be read, for another reason than damage.
+            OSError: a file cannot be read for a reason other than damage.
         """
         self.paths, self.progress = paths, progress
-        #: The member's identity; None if no file shows it.
+        #: The member's identity, or None if it could not be determined from any file.
         self.identity: Identity | None = None
-        #: The member table of the first intact store.
+        #: The member table from the first intact store that was found.
         self.members: Mapping[NodeID, Member] = {}
-        #: The member's log if it is intact; otherwise `log_error` says why it is not.
+        #: The member's log, if it is intact. Otherwise, `log_error` describes the problem.
         self.log: LogContent | None = None
         self.log_error: DataDirMismatch | WalCorruption | None = None
-        #: Why the member's store cannot be used; empty if it can.
+        #: The reason why the member's store is unusable, or empty if it is usable.
         self.store_problem = ""
         self.checkpoint_problems: list[str] = []
-        #: The highest term that any log records.
+        #: The highest term found in any of the logs.
         self.term: Term = 0
         self.runs: dict[LogRun, LogContent] = {}
         self.checkpoints: dict[StateCopy, tuple[CheckpointFiles, CheckpointName]] = {}
@@ -130,7 +132,7 @@ class Survey:
 
     @property
     def has_own_store(self) -> bool:
-        """Whether the member's store is usable and has applied an entry."""
+        """Whether the member's store is usable and has applied at least one entry."""
         return any(each.source is Source.STORE and each.index for each in self._stores)
 
     def close(self) -> None:
@@ -139,7 +141,10 @@ class Survey:
                 each.close()
 
     def _plan(self) -> Recovery:
-        """Replan until the chosen base is intact, so that only the necessary checkpoints are read."""
+        """Plan the recovery, trying again whenever the chosen checkpoint turns out to be damaged.
+
+        Verifying checkpoints on demand avoids reading those that are not needed.
+        """
         log = self.log
         while True:
             recovery = plan_recovery(
@@ -203,7 +208,7 @@ class Survey:
                 self._add_log(part, source)
 
     def _is_own(self, cluster_id: int, member_id: NodeID) -> bool:
-        """Return whether a file belongs to this cluster, whose id is taken from the first file found."""
+        """Return whether a file belongs to this cluster. The first file found determines the expected cluster id."""
         self.identity = self.identity or Identity(cluster_id, member_id)
         return cluster_id == self.identity.cluster_id
 
@@ -235,12 +240,12 @@ class Survey:
 
 
 def _set_aside(parent: Path) -> list[Path]:
-    """Return the directories in which repairs have kept files, newest first for each kind."""
+    """Return the directories that repairs have moved files to, grouped by kind and sorted newest first."""
     return sorted(filter(Path.is_dir, (parent / DAMAGED_NAME).glob("*-*")), reverse=True)
 
 
 def _main(supervisor_pid: str, data_dir: str, wal_dir: str) -> None:
-    """Read the `ActorStates` of a running member as JSON, and print what it can recover."""
+    """Read a running member's `ActorStates` as JSON from stdin, and print a summary of its recoverable data."""
     die_with_parent(int(supervisor_pid))
     os.nice(10)
     states = msgspec.json.decode(sys.stdin.buffer.read(), type=ActorStates)

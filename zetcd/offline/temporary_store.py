@@ -1,4 +1,4 @@
-"""Executes entries on a temporary store, with the state machine that the apply actor uses."""
+"""Applies log entries to a temporary store, using the same state machine as the apply actor."""
 
 from __future__ import annotations
 
@@ -13,20 +13,20 @@ from zetcd.core.lease import Lessor, LessorOptions
 from zetcd.core.mvcc.backend import Backend
 from zetcd.runtime.lmdb.backend import LmdbBackend
 
-#: Maximum number of history records that are removed or hashed in one transaction.
+#: The maximum number of history records to remove or hash in a single transaction.
 RECORDS_PER_STEP: Final = 10_000
-#: An id that no member has, so that the applier builds no responses.
+#: An id that does not match any member. Using it prevents the applier from building responses.
 NOBODY: Final = 0
 
 
 def open_store(
     directory: Path, identity: Identity, keys: EncryptionKeys | None, *, is_restored: bool
 ) -> LmdbBackend:
-    """Open the store in ``directory``, which is empty or holds restored tables.
+    """Open the store in ``directory``, which must be empty or contain restored tables.
 
     Raises:
-        DataDirMismatch: the tables are of another cluster or version.
-        MissingEncryptionKey: they are encrypted with a key that is not there.
+        DataDirMismatch: the tables belong to a different cluster or version.
+        MissingEncryptionKey: the tables are encrypted with a key that is not available.
     """
     backend = LmdbBackend(directory, map_bytes=MAP_BYTES_MIN, keys=keys)
     if is_restored:
@@ -40,11 +40,11 @@ def open_store(
 
 
 def new_applier(backend: Backend) -> Applier:
-    """Return a state machine that builds no responses."""
+    """Create a state machine that applies entries without building responses."""
     return Applier(backend, Lessor(LessorOptions(ttl_seconds_min=1)), ApplierOptions(NOBODY))
 
 
 def finish_compaction(applier: Applier) -> None:
-    """Remove the history that has been compacted."""
+    """Finish removing any compacted history from the store."""
     while applier.is_compacting:
         applier.compact_step(RECORDS_PER_STEP)

@@ -1,14 +1,15 @@
-"""The Kubernetes operator: keeps each resource ``EtcdCluster`` running as its spec says.
+"""The Kubernetes operator, which reconciles each ``EtcdCluster`` resource with its spec.
 
-One task for each resource repeats three steps. It remembers nothing between them, so it may die after any call.
+Each resource has its own task, which runs the following three steps in a loop. The task keeps no state between passes,
+so it can safely crash after any API call.
 
     observe   Kubernetes and the members  ->  World            effects/
-    decide    World  ->  Decision                              pure: no clock, no client
-    act       each action of the decision, with a precondition  effects/
+    decide    World  ->  Decision                              pure (no clock or client)
+    act       run each action, guarded by a precondition       effects/
 
-`spec` defines what the user writes, `world` what the operator observes, and `actions` what it can do. `decide` runs
-the functions in `rules` in a fixed order.
+The `spec` module defines the user's desired state, `world` defines the observed state, and `actions` defines the
+actions that the operator can take. `decide` runs the functions in `rules` in a fixed order.
 
 Limits
-    Unlike the chart, the operator does not support ephemeral storage.
+    Unlike the Helm chart, the operator does not support ephemeral storage.
 """

@@ -1,4 +1,7 @@
-"""The operator's actions. An action on an object applies only if its uid is still the observed one."""
+"""Defines the actions that the operator can take.
+
+An action on an object takes effect only if the object's uid has not changed since it was observed.
+"""
 
 from __future__ import annotations
 
@@ -15,21 +18,21 @@ BUMP: Final = 1_000_000_000
 
 
 class Action(Struct, frozen=True):
-    """One call to the apiserver or to a member."""
+    """Base class for actions, each of which represents a single call to the apiserver or to a member."""
 
 
 class Save(Action, frozen=True):
-    """Write the record, unless the resource has changed since it was read."""
+    """Save the operator's record, provided that the resource has not changed since it was read."""
 
     record: Record
 
 
 class DropAnnotation(Action, frozen=True):
-    """Remove the record that the operator of 0.3.0 kept on the resource."""
+    """Remove the annotation in which version 0.3.0 of the operator stored its record."""
 
 
 class WriteObject(Action, frozen=True):
-    """Create a Service or the disruption budget, or correct these fields of its spec."""
+    """Create a Service or the PodDisruptionBudget, or update the given spec fields if it already exists."""
 
     kind: str
     name: str
@@ -37,122 +40,122 @@ class WriteObject(Action, frozen=True):
 
 
 class Adopt(Action, frozen=True):
-    """Make the resource the owner of an object."""
+    """Set the EtcdCluster resource as the owner of an object."""
 
     orphan: Orphan
 
 
 class NewAuthority(Action, frozen=True):
-    """Create the certificate authorities for clients and members. They are not trusted yet."""
+    """Create new certificate authorities for clients and members, without adding them to the trust bundles yet."""
 
     generation: int
 
 
 class WriteBundle(Action, frozen=True):
-    """Write the certificate Secret for the members or for the client."""
+    """Write the Secret that contains either the member certificates or the client certificate."""
 
     secret: str
     trusted: tuple[float, ...]
-    #: Whether to also issue certificates, signed by the newest authority.
+    #: Whether to also issue new certificates signed by the latest certificate authority.
     issues: bool
     names: tuple[str, ...] = ()
 
 
 class CreateClaim(Action, frozen=True):
-    """Create an empty volume."""
+    """Create a claim for a new, empty volume."""
 
     claim: Claim
 
 
 class MarkClaim(Action, frozen=True):
-    """Set annotations on a claim. The keys are field names of `Claim`."""
+    """Set annotations on a volume claim. The keys are `Claim` field names."""
 
     claim: Claim
     fields: dict[str, str | float]
 
 
 class OwnClaim(Action, frozen=True):
-    """Set whether Kubernetes deletes a claim together with the resource."""
+    """Set whether Kubernetes deletes a volume claim when the EtcdCluster resource is deleted."""
 
     claim: Claim
     is_dependent: bool
 
 
 class ResizeClaim(Action, frozen=True):
-    """Ask for a larger volume."""
+    """Request a volume expansion."""
 
     claim: Claim
     size: int
 
 
 class DeleteClaim(Action, frozen=True):
-    """Delete a volume."""
+    """Delete a volume claim."""
 
     claim: Claim
 
 
 class CreatePod(Action, frozen=True):
-    """Start a member on a volume."""
+    """Create a member pod that uses the given volume."""
 
     claim: Claim
     template: Template
-    #: The members to contact if the volume is empty. If there are none, the pod bootstraps a cluster.
+    #: The members to join if the volume is empty. If none are listed, the pod bootstraps a new cluster.
     join: tuple[str, ...]
     is_voter: bool = False
 
 
 class CreateJob(Action, frozen=True):
-    """Start a job that restores into a volume, or forces a single-member cluster from it."""
+    """Start a job that restores data into a volume, or recovers a single-member cluster from that volume."""
 
     claim: Claim
     template: Template
     restore: Restore
-    #: The amount added to the restored revision, so that clients never see a revision twice.
+    #: The amount to add to the restored revision so that clients never see a revision number reused.
     bump: int = BUMP
 
 
 class CreateCheck(Action, frozen=True):
-    """List the clusters in the archive."""
+    """Start a pod that lists the clusters in the archive."""
 
     template: Template
     incarnation: str
 
 
 class ForbidFounding(Action, frozen=True):
-    """Reconfigure the first member to join instead of bootstrapping if its volume is ever empty."""
+    """Disable bootstrapping on the first member, so that it rejoins the cluster if its volume is ever empty."""
 
     pod: Pod
     template: Template
 
 
 class LabelPod(Action, frozen=True):
-    """Add a pod to the Service and the disruption budget, or remove it from them."""
+    """Update a pod's label to control whether the Service and the PodDisruptionBudget select it."""
 
     pod: Pod
     is_voter: bool
 
 
 class RefreshPod(Action, frozen=True):
-    """Annotate a pod, which makes the kubelet update its Secrets at once."""
+    """Annotate a pod to make the kubelet refresh the pod's mounted Secrets immediately."""
 
     pod: Pod
     certificates: float
 
 
 class DeletePod(Action, frozen=True):
-    """Stop a pod gracefully, ignoring the disruption budget."""
+    """Delete a pod gracefully, bypassing the PodDisruptionBudget."""
 
     pod: Pod
 
 
 class EvictPod(Action, frozen=True):
-    """Stop a pod if the budget allows it."""
+    """Evict a pod, subject to the PodDisruptionBudget."""
 
     pod: Pod
 
 
 class AddLearner(Action, frozen=True):
-    """Add a learner. This request, like those below, is sent to the member named by ``via``."""
+    """Add a learner. For this action and those below, ``via`` specifies the member to send the request to."""
 
     via: str
     member: str
@@ -166,21 +169,21 @@ class Promote(Action, frozen=True):
 
 
 class RemoveMember(Action, frozen=True):
-    """Remove a member for good."""
+    """Permanently remove a member from the cluster."""
 
     via: str
     member_id: int
 
 
 class MoveLeader(Action, frozen=True):
-    """Make the leader hand over to another member."""
+    """Transfer leadership to another member."""
 
     via: str
     member_id: int
 
 
 class EnableAuth(Action, frozen=True):
-    """Set root's password, and enable authentication."""
+    """Set the root password and enable authentication."""
 
     via: str
 
@@ -199,7 +202,7 @@ class Defragment(Action, frozen=True):
 
 
 class State(StrEnum):
-    """The column STATE of ``kubectl get zetcd``."""
+    """The values shown in the STATE column of ``kubectl get zetcd``."""
 
     READY = "Ready"
     CREATING = "Creating"
@@ -217,23 +220,26 @@ class State(StrEnum):
 
 
 class Step(Struct, frozen=True):
-    """What a rule does or waits for. Its actions run in order, up to the first that fails."""
+    """The result of a rule: either actions to take or a reason to wait.
+
+    The actions run in order, stopping at the first failure.
+    """
 
     state: State
-    #: Human-readable text for the NEXT column, the log and events.
+    #: A human-readable description, shown in the NEXT column, in the log and in Kubernetes events.
     text: str
     actions: tuple[Action, ...] = ()
-    #: Whether the step is only a notice, which has no actions and lets later rules act.
+    #: Whether the step is purely informational. A notice has no actions and does not block later rules.
     is_notice: bool = False
-    #: The name of the rule; `decide` fills it in.
+    #: The name of the rule that produced this step. It is filled in by `decide`.
     rule: str = ""
 
 
 def step(state: State, text: str, *actions: Action) -> Step:
-    """Return a step that keeps later rules from running. A step without actions just waits."""
+    """Return a step that prevents later rules from running. If the step has no actions, the operator waits."""
     return Step(state, text, actions)
 
 
 def notice(state: State, text: str) -> Step:
-    """Return a step that only reports."""
+    """Return an informational step that takes no action."""
     return Step(state, text, is_notice=True)

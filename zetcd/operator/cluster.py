@@ -1,4 +1,7 @@
-"""The rules' view of a `World`: each member's claim, pod, node and health, and the quorum calculations."""
+"""Provides the view of a `World` that the rules work with.
+
+The view groups claim, pod, node and health data by member, and includes the quorum calculations.
+"""
 
 from __future__ import annotations
 
@@ -19,12 +22,12 @@ from zetcd.operator.world import ARCHIVE_CHECK, Claim, MemberAnswer, Node, Pod, 
 
 
 class Replica(NamedTuple):
-    """A member that the operator manages. Its claim, pod or other parts may be missing."""
+    """A member managed by the operator. Any of its components, such as the claim or the pod, may be missing."""
 
     name: str
     claim: Claim | None
     pod: Pod | None
-    #: The replica's row in the member list.
+    #: The replica's entry in the cluster's member list.
     listed: Member | None
     health: MemberHealth | None
     answer: MemberAnswer
@@ -42,24 +45,27 @@ class Replica(NamedTuple):
 
     @property
     def counts(self) -> bool:
-        """Whether both the leader and the kubelet consider the member healthy. Each detects some failures first."""
+        """Whether both the leader and the kubelet consider the member healthy.
+
+        Both are checked because each detects certain failures sooner than the other.
+        """
         is_up = self.pod is not None and self.pod.is_ready and not self.pod.is_terminating
         return is_up and self.health is not None and self.health.counts
 
     @property
     def is_node_down(self) -> bool:
-        """Whether the member's node is deleted or unreachable."""
+        """Whether the member's Kubernetes node has been deleted or is unreachable."""
         return not self.node.exists or bool(self.node.unreachable_since)
 
 
 def verdict_of(answers: Iterable[MemberAnswer]) -> Verdict | None:
-    """Return the verdict of the best-informed member, or None if no member answered."""
+    """Return the health verdict from the best-informed member, or None if no member responded."""
     verdicts = [each.verdict for each in answers if each.verdict is not None]
     return most_informed(verdicts) if verdicts else None
 
 
 def leader_of(verdict: Verdict | None) -> str:
-    """Return the name of a leader that has a quorum; empty if there is none."""
+    """Return the leader's name, or an empty string if there is no leader with a quorum."""
     if verdict is None or verdict.writes not in (Writes.WORK, Writes.REFUSED):
         return ""
     return next((each.name for each in verdict.members if each.is_leader), "")
@@ -68,7 +74,7 @@ def leader_of(verdict: Verdict | None) -> str:
 def wanted_template(
     world: World, spec: Spec, incarnation: str, applied: Template | None
 ) -> Template:
-    """Return the template of a spec. The quota rises only as far as the volumes have grown."""
+    """Return the desired template for a spec, limiting any quota increase to what the volumes can currently hold."""
     keys = spec.encryption.keys.name if spec.encryption else ""
     template = template_of(
         spec, world.key_digests.get(keys, applied.keys_digest if applied else "")
@@ -81,16 +87,16 @@ def wanted_template(
     smallest = min(sizes, default=0)
     if not 0 < smallest < bytes_of(spec.storage.size):
         return template
-    # As in the spec, the quota defaults to a sixth of the volume size, and may be at most a fifth.
+    # As in the spec, the quota defaults to one sixth of the volume size and cannot exceed one fifth.
     fits = max(smallest // (5 if spec.quota else 6), applied.quota_bytes if applied else 0)
     return replace(template, quota_bytes=min(template.quota_bytes, fits))
 
 
 class Cluster:
-    """Facts derived from a `World` that several rules need."""
+    """Information that is derived from a `World` and shared by multiple rules."""
 
     def __init__(self, world: World, record: Record) -> None:
-        """Join the parts of ``world`` that belong to the incarnation in ``record``."""
+        """Build the cluster view from the objects in ``world`` that belong to the incarnation in ``record``."""
         self.world, self.record, self.spec = world, record, record.accepted
         self.now, self.waits = world.now, world.waits
         self.names = Names.of(world.name, world.namespace, self.spec.tls)
@@ -99,15 +105,15 @@ class Cluster:
         self.check = next((each for each in world.pods if each.restore == ARCHIVE_CHECK), None)
         self.verdict = verdict_of(world.answers.values())
         self.health = {each.id: each for each in self.verdict.members} if self.verdict else {}
-        # List and verdict are read one after the other, and the members may have changed in between.
+        # The member list and the verdict are read separately, so the membership may have changed between the two reads.
         is_consistent = {f"{each.id:x}" for each in world.members or ()} == set(self.health)
-        #: Name of the leader; empty if no member may be changed or restarted now.
+        #: The leader's name, or empty if it is not currently safe to change or restart any member.
         self.leader = leader_of(self.verdict) if is_consistent else ""
         self.members = (world.members or ()) if self.leader else ()
         self.replicas = self._replicas()
         self.voters = [each for each in self.replicas if each.is_voter]
         own = {each.listed.id for each in self.replicas if each.listed}
-        #: Members that were added by hand. They count for the quorum, and are never removed.
+        #: Members that were added manually. They count toward the quorum, and the operator never removes them.
         self.unknown = [each for each in self.members if each.id not in own]
         self.voter_count = sum(not each.is_learner for each in self.members)
 
@@ -136,15 +142,15 @@ class Cluster:
         return found
 
     def is_copy(self, claim: Claim) -> bool:
-        """Return whether a claim is a copy that no restore has selected."""
+        """Return whether a claim is a copied volume that has not been selected by a restore."""
         return claim.is_copy and claim.uid not in self.record.copies
 
     def founder_id(self, member: str, incarnation: str) -> str:
-        """Return the id of the first member of an incarnation."""
+        """Return the id of the member that bootstraps a cluster incarnation."""
         return f"{member_id_of([self.names.peer_url(member)], incarnation):x}"
 
     def _name_of(self, member: Member) -> str:
-        """Return a member's name, or an empty string if its URL shows that it was added by hand."""
+        """Return a member's name, or an empty string if its peer URL shows that it was added manually."""
         url = member.peer_urls[0] if member.peer_urls else ""
         name = url.partition("://")[2].partition(".")[0]
         is_own = name == f"{self.world.name}-{number_of(name)}" and url == self.names.peer_url(name)
@@ -152,19 +158,19 @@ class Cluster:
 
     @property
     def next_number(self) -> int:
-        """The lowest number that no member has ever had."""
+        """The ordinal to assign to the next new member. Ordinals are never reused."""
         used = (*(each.member for each in self.world.claims), *map(self._name_of, self.members))
         return max([self.record.next_number, *(number_of(each) + 1 for each in used)])
 
     @property
     def restore(self) -> Restore | None:
-        """The requested restore, if it has not been carried out yet."""
+        """The restore requested in the spec, if it is still pending."""
         order = self.spec.restore
         return order if order and order.id not in self.record.restores else None
 
     @property
     def is_whole(self) -> bool:
-        """Whether there is a leader, and every voter is healthy."""
+        """Whether the cluster has a leader and all voters are healthy."""
         return bool(self.leader) and self._counting("", 0) == self.voter_count
 
     @property
@@ -174,7 +180,7 @@ class Cluster:
 
     @property
     def activity(self) -> State | None:
-        """The overall operation in progress, which is used only in the status."""
+        """The high-level operation in progress. It is used only for status reporting."""
         if self.record.activity:
             return State(self.record.activity)
         if any(map(self.is_leaving, self.voters)):
@@ -184,15 +190,16 @@ class Cluster:
         return State.UPDATING if self.template != self.record.applied else None
 
     def is_leaving(self, replica: Replica) -> bool:
-        """Return whether a working member is due to be replaced."""
+        """Return whether a member that is still running needs to be replaced."""
         claim, wanted = replica.claim, self.spec.storage.class_name
-        # A sole member cannot be refilled from a peer, but it can replicate its data to a successor.
+        # In a single-member cluster, there is no peer to recover the data from, but the member can still replicate its
+        # data to a replacement.
         is_doomed = (claim is None or claim.is_lost) and self.voter_count <= 2
         is_misplaced = claim is not None and wanted not in ("", claim.class_name)
         return is_doomed or is_misplaced or (replica.pod is not None and replica.pod.is_to_replace)
 
     def is_repairing(self, replica: Replica) -> bool:
-        """Return whether a member repairs damaged files by itself. A restart would make it begin again."""
+        """Return whether a member is repairing its damaged files. Restarting the member would start the repair over."""
         findings = self.verdict.findings if self.verdict else ()
         ids = (e for each in findings if each.code == REPAIRING for e in each.members)
         return replica.answer.is_repairing or (
@@ -200,7 +207,7 @@ class Cluster:
         )
 
     def is_steady(self, replica: Replica) -> bool:
-        """Return whether a member is healthy, and has been ready for the settling time."""
+        """Return whether a member is healthy and has been ready for at least the settling period."""
         return replica.counts and self.has_lasted(replica.pod, self.waits.settle)
 
     def has_lasted(self, pod: Pod | None, seconds: float) -> bool:
@@ -208,11 +215,11 @@ class Cluster:
         return pod is not None and self.now - pod.since >= seconds
 
     def can_stop(self, replica: Replica) -> bool:
-        """Return whether a member can be stopped without losing the quorum or taking a second voter out of service."""
+        """Return whether a member can be stopped without losing quorum or leaving two voters out of service at once."""
         return self._can_spare(replica, quorum_of(self.voter_count))
 
     def can_remove(self, replica: Replica) -> bool:
-        """Return whether the voters that stay are a quorum of the smaller cluster."""
+        """Return whether enough healthy voters would remain to form a quorum if this member were removed."""
         return self._can_spare(replica, quorum_of(self.voter_count - 1))
 
     def _can_spare(self, replica: Replica, needed: int) -> bool:
@@ -226,23 +233,26 @@ class Cluster:
         return unknown + sum(self.has_lasted(each.pod, seconds) for each in own)
 
     def via(self, without: str = "") -> str:
-        """Return the voter to call, preferring the leader if the operator manages it and it is not ``without``."""
+        """Return the voter to send requests to.
+
+        The leader is preferred, provided that it is managed by the operator and is not excluded by ``without``.
+        """
         names = [each.name for each in self.voters if each.counts and each.name != without]
         return self.leader if self.leader in names or not names else names[0]
 
     def template_for(self, claim: Claim) -> Template:
-        """Return the template for a member's next pod. Members get an updated template one at a time."""
+        """Return the template for a member's next pod. Template changes are rolled out one member at a time."""
         applied = self.record.applied
         return applied if claim.template == applied.digest else self.template
 
     def save(self, **changes: object) -> Save:
-        """Return the action that changes fields of the record."""
+        """Return an action that updates the given fields in the operator's record."""
         return Save(replace(self.record, **changes))
 
     def new_claim(
         self, member: str = "", member_id: str = "", incarnation: str = ""
     ) -> CreateClaim:
-        """Return the action that makes an empty volume, by default for a member with a new number."""
+        """Return an action that creates an empty volume. By default, it is for a new member with the next ordinal."""
         member = member or f"{self.world.name}-{self.next_number}"
         former = [number_of(each.name) for each in self.world.claims if each.member == member]
         claim = Claim(
@@ -259,5 +269,5 @@ class Cluster:
         return CreateClaim(claim)
 
     def retire(self, claim: Claim) -> MarkClaim:
-        """Return the action that retires a volume, so that it is never mounted again."""
+        """Return an action that retires a volume so that it is never mounted again."""
         return MarkClaim(claim, {"retired": self.now})

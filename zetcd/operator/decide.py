@@ -1,4 +1,4 @@
-"""Decides the next steps for one cluster, as a pure function of its observed `World`."""
+"""Determines the next steps for a cluster. The decision is a pure function of the observed `World`."""
 
 from __future__ import annotations
 
@@ -27,7 +27,8 @@ from zetcd.operator.world import World
 
 Rule = Callable[[Cluster], Step | None]
 
-#: The rules run in order until one acts or waits. The rules after `no_leader` can rely on a leader and its member list.
+#: The rules are evaluated in order until one of them takes an action or waits. Rules listed after `no_leader` can
+#: assume that there is a leader and that the member list is available.
 RULES: Final[tuple[Rule, ...]] = (
     record.remember,
     pods.stop_strays,
@@ -58,7 +59,7 @@ RULES: Final[tuple[Rule, ...]] = (
     upkeep.expire_volumes,
     upkeep.defragment,
 )
-#: Rules that change no member. All of them run in each pass, before `RULES`.
+#: Housekeeping rules that do not modify any member. They all run on every reconcile pass, before `RULES`.
 CHORES: Final[tuple[Rule, ...]] = (
     record.drop_annotation,
     certificates.renew,
@@ -77,24 +78,24 @@ _WHILE_PAUSED: Final = (
     certificates.refresh,
     upkeep.retain_volumes,
 )
-#: The interval between passes during a change. The next constant applies while waiting for a timeout or an
-#: administrator.
+#: The interval between reconcile passes while a change is in progress. The longer interval below is used while waiting
+#: for a timeout or for an administrator.
 _BUSY_SECONDS: Final = 1.0
 _STUCK_SECONDS: Final = 5.0
 
 
 class Decision(NamedTuple):
-    """The outcome of `decide`."""
+    """The result returned by `decide`."""
 
     #: The steps to run. They are independent, so a failed step does not block the next one.
     steps: tuple[Step, ...]
     status: Json
-    #: Seconds until the next pass, unless an object changes earlier.
+    #: The number of seconds to wait before the next reconcile pass. A change to an object triggers a pass sooner.
     wait: float
 
 
 def decide(world: World) -> Decision:
-    """Return what to do, what to report, and when to check the cluster next."""
+    """Return the steps to run, the status to report, and the delay before the next reconcile pass."""
     refusal, idle = record.refusal_of(world), world.waits.resync
     if world.is_deleted:
         return Decision((), bare_status(State.DELETING, "", None), idle)
@@ -107,7 +108,8 @@ def decide(world: World) -> Decision:
     cluster = Cluster(world, accepted)
     if world.spec.paused:
         shown = step(
-            State.PAUSED, "only certificates are renewed: set spec.paused to false to resume"
+            State.PAUSED,
+            "reconciliation is paused, except for certificate renewal; set spec.paused to false to resume",
         )
         return Decision(_chores(cluster, _WHILE_PAUSED), status_of(cluster, shown, refusal), idle)
     shown, chores = _first(cluster), _chores(cluster, CHORES)
@@ -121,14 +123,14 @@ def decide(world: World) -> Decision:
 
 
 def _first(cluster: Cluster) -> Step:
-    """Return the first step with actions, or else the first step with a message."""
+    """Run the rules and return the first step that has actions, falling back to the first that has a message."""
     said: list[Step] = []
     for rule in RULES:
         if (found := rule(cluster)) is None:
             continue
         said.append(replace(found, rule=rule.__name__))
         if found.actions:
-            # Routine work must not report the cluster as ready while an earlier rule is still waiting.
+            # A routine maintenance step must not mark the cluster as ready while an earlier rule is still waiting.
             return (
                 replace(said[-1], state=said[0].state) if found.state is State.READY else said[-1]
             )

@@ -1,4 +1,4 @@
-"""The Kubernetes objects of a cluster, as JSON. All pods pass Pod Security "restricted"."""
+"""Builds a cluster's Kubernetes manifests as JSON. All pods meet the "restricted" Pod Security Standard."""
 
 from __future__ import annotations
 
@@ -47,27 +47,30 @@ _COPIED: Final = (
 _IDENTITY_PATH: Final = "/etc/zetcd/identity/identity"
 _MEMORY_PATH: Final = "/dev/shm"  # noqa: S108 - the pod's own
 _CLIENT_PATH: Final = "/etc/zetcd/client"
-#: Refuses to start in another namespace. A copied pod has the original's ids, keys and peers, and would start without
-#: the operator.
+#: A wrapper script that prevents the pod from starting in a different namespace. A copied pod has the same ids, keys
+#: and peers as the original, and would otherwise start without the operator's involvement.
 _IN_OWN_NAMESPACE: Final = """\
 test "$POD_NAMESPACE" = "$1" || { echo "Error: this is a copy of a pod in the namespace $1" >&2; exit 3; }
 shift; exec "$@\""""
-#: Removes the file that makes a member retain its log for an archiver, and then runs the given command.
+#: A wrapper script that deletes the archive hold file and then runs the given command. Without that file, the member no
+#: longer retains its log for archiving.
 _FORGET_ARCHIVE: Final = f'rm -f {paths.DATA_PATH}/wal/archived; exec "$@"'
-#: A container that exits makes its pod unready, and trouble with the archive must not take a member out of service.
-#: So the archiver is restarted within its container. The first argument is a directory to make.
+#: A wrapper script that restarts the archiver without letting its container exit. An exited container would make the
+#: pod unready, and archive problems must not take a member out of service. The first argument is a directory to create.
 KEEP_ARCHIVING: Final = """\
 trap 'stop=1; kill $! 2>/dev/null' TERM
 mkdir -p "$1"; shift
 until [ "$stop" ]; do "$@" & wait $!; [ "$stop" ] || { sleep 10 & wait $!; }; done
 wait"""
-#: A job may run twice, so this script restarts an interrupted restore and leaves a finished one alone.
+#: A job can run more than once, so this script redoes an interrupted restore from scratch and skips one that has
+#: already completed.
 _RESTORE_ONCE: Final = (
     f"cd {paths.VOLUME_PATH} && test -e restored || "
     f'{{ rm -rf {paths.DATA_PATH} && "$@" && sync && touch restored; }}'
 )
-#: Writes the names and last-change times of the most recently changed clusters, as many as fit into a termination
-#: message. It also works with 0.3.0 images. Its arguments are the message file and the archive.
+#: A script that lists the most recently modified clusters in an archive with their modification times, limited to as
+#: many as fit in a termination message. It is compatible with 0.3.0 images. The arguments are the termination message
+#: file and the archive location.
 LIST_ARCHIVE: Final = """\
 import json, os, subprocess, sys
 _, result, place = sys.argv
@@ -91,11 +94,11 @@ class Owner(NamedTuple):
 
     names: Names
     uid: str
-    #: The image repository, for specs that name only a version.
+    #: The image repository to use when the spec gives a version but no image.
     repository: str
 
     def metadata(self, name: str, labels: Json | None = None) -> Json:
-        """Return the metadata of an object that is deleted with the resource."""
+        """Return metadata for an object that is owned by the resource and will be deleted along with it."""
         cluster = self.names.cluster
         owner = {"apiVersion": API_VERSION, "kind": "EtcdCluster", "name": cluster, "uid": self.uid}
         common = {"app.kubernetes.io/name": "zetcd", **MANAGED_BY, CLUSTER_LABEL: cluster}
@@ -107,7 +110,7 @@ class Owner(NamedTuple):
 
 
 def services(names: Names, spec: Spec) -> dict[tuple[str, str], Json]:
-    """Return the specs of the client Service, and of the headless Service that gives members their DNS names."""
+    """Return the specs for the client Service and for the headless Service that provides member DNS names."""
 
     def ports(**numbers: int) -> list[Json]:
         return [
@@ -148,12 +151,12 @@ def _voters(names: Names) -> Json:
 
 
 def annotations_of(fields: Json) -> Json:
-    """Return fields as annotations; an empty one becomes null, which removes it in a patch."""
+    """Convert fields to annotations. Empty values become null so that a patch removes the annotation."""
     return {key_of(key): str(value) if value else None for key, value in fields.items()}
 
 
 def claim(owner: Owner, wanted: Claim) -> Json:
-    """Return a PersistentVolumeClaim. It has no owner reference, so it survives the resource's deletion."""
+    """Return a PersistentVolumeClaim manifest. It has no owner reference, so it outlives the resource."""
     labels = {key_of("member"): wanted.member, key_of("volumes"): wanted.incarnation}
     marks = {each: getattr(wanted, each) for each in CLAIM_MARKS if getattr(wanted, each)}
     metadata = owner.metadata(wanted.name, labels) | {"annotations": annotations_of(marks)}
@@ -168,7 +171,10 @@ def claim(owner: Owner, wanted: Claim) -> Json:
 
 
 def member_pod(owner: Owner, order: CreatePod) -> Json:
-    """Return a member's pod. Its configuration is one of its annotations, so it changes only with the pod."""
+    """Return the manifest for a member's pod.
+
+    The member's configuration is stored in a pod annotation, so it cannot change independently of the pod.
+    """
     names, template, name = owner.names, order.template, order.claim.member
     pod = _Pod(owner, template, order.claim)
     config = PurePosixPath(paths.CONFIG_PATH)
@@ -182,7 +188,7 @@ def member_pod(owner: Owner, order: CreatePod) -> Json:
         command = ["sh", "-c", _FORGET_ARCHIVE, "sh", *command]
     member = pod.container(MAIN_CONTAINER, command) | _ports_and_probes()
     if all(each.get("mountPath") != _MEMORY_PATH for each in template.pod.volume_mounts):
-        # The volume has no size limit, because the member keeps its store within a share of its memory limit.
+        # The volume does not need a size limit, because the member caps its store at a fraction of its memory limit.
         memory = pod.volume("zetcd-memory", {"emptyDir": {"medium": "Memory"}})
         member["volumeMounts"].append(memory | {"mountPath": _MEMORY_PATH})
     if names.has_tls:
@@ -205,7 +211,10 @@ def member_pod(owner: Owner, order: CreatePod) -> Json:
 
 
 def job_pod(owner: Owner, order: CreateJob) -> Json:
-    """Return the pod that restores into a volume, or forces a single-member cluster from it."""
+    """Return the manifest for a restore pod.
+
+    The pod either restores data into a volume or forces a new single-member cluster from the volume's data.
+    """
     source, member, backup = order.restore.source, order.claim.member, order.template.backup
     pod, url = _Pod(owner, order.template, order.claim), owner.names.peer_url(member)
     founder = [
@@ -221,7 +230,7 @@ def job_pod(owner: Owner, order: CreateJob) -> Json:
     if source.survivor:
         command = ["zetcdutl", "force-new-cluster", f"--data-dir={paths.DATA_PATH}"]
         if release_of(order.template.version) >= (0, 5):
-            # Accept data loss, because the user was shown the loss when choosing this member.
+            # Allow data loss, since the user was shown what would be lost when choosing this member.
             command.append("--min-index=1")
     elif source.snapshot:
         file = pod.located(source.snapshot, source.claim)
@@ -238,7 +247,7 @@ def job_pod(owner: Owner, order: CreateJob) -> Json:
 
 
 def check_pod(owner: Owner, order: CreateCheck) -> Json:
-    """Return the pod that lists the clusters in the archive."""
+    """Return the manifest for the pod that lists the clusters in the archive."""
     backup = order.template.backup
     assert backup is not None
     pod = _Pod(owner, order.template, Claim(name="", member="", incarnation=order.incarnation))
@@ -250,7 +259,7 @@ def check_pod(owner: Owner, order: CreateCheck) -> Json:
 
 
 class _Pod:
-    """Collects the volumes of a pod while its containers are made."""
+    """A pod manifest builder that accumulates volumes as containers are added."""
 
     def __init__(self, owner: Owner, template: Template, volume: Claim) -> None:
         self._owner, self._template, self._claim = owner, template, volume
@@ -264,24 +273,25 @@ class _Pod:
         if template.encryption is not None:
             self._variables["ZETCD_ENCRYPTION_KEY_FILE"] = paths.DISK_KEYS_PATH
             directory = str(PurePosixPath(paths.DISK_KEYS_PATH).parent)
-            # If the Secret is missing, the member exits with code 3 instead of never starting.
+            # If the Secret is missing, let the member start and exit with code 3, rather than leaving the pod unable to
+            # start.
             self.mount(directory, _secret(template.encryption.keys.name, is_optional=True))
 
     def volume(self, path: str, source: Json) -> Json:
-        """Add a volume, and return its mount."""
+        """Add a volume to the pod and return the corresponding volume mount."""
         name = PurePosixPath(path).name
         self._volumes.append({"name": name} | source)
         return {"name": name, "mountPath": path}
 
     def mount(self, path: str, source: Json) -> None:
-        """Add a volume for all containers that are made from now on."""
+        """Add a volume and mount it in every container created after this call."""
         self._mounts.append(self.volume(path, source))
 
     def equip_zetcdctl(self, member: str) -> None:
-        """Let ``kubectl exec POD -- zetcdctl`` work without flags."""
+        """Set up the environment so that ``kubectl exec POD -- zetcdctl`` works without any flags."""
         names = self._owner.names
-        # Prefer localhost, because DNS lags behind new pods. A user-provided certificate may not cover localhost,
-        # though.
+        # Prefer localhost, because DNS records for new pods take time to appear. With a user-provided certificate, use
+        # the DNS name instead, since the certificate may not cover localhost.
         host = names.host(member) if names.provided else "localhost"
         self._variables["ETCDCTL_ENDPOINTS"] = f"{names.scheme}://{host}:{paths.CLIENT_PORT}"
         if auth := self._template.auth:
@@ -298,13 +308,19 @@ class _Pod:
             }
 
     def located(self, place: str, claim_name: str) -> str:
-        """Return a URL unchanged, or translate a path within a claim to its location in the next container."""
+        """Return the location of ``place`` inside the next container, mounting the claim if there is one.
+
+        URLs are returned unchanged.
+        """
         if claim_name:
             self.mount(paths.BACKUP_PATH, {"persistentVolumeClaim": {"claimName": claim_name}})
         return paths.place_in_pod(place, claim_name)
 
     def equip_backup(self, identity: SecretName | None, backup: Backup | None) -> None:
-        """Let ``zetcd backup`` in the next container open the archive without flags, also for ``kubectl exec``."""
+        """Configure the next container so that ``zetcd backup`` can open the archive without any flags.
+
+        This also applies to commands run with ``kubectl exec``.
+        """
         if backup and backup.metadata_credentials:
             self._variables["ZETCD_METADATA_CREDENTIALS"] = "1"
         if identity is not None:
@@ -322,7 +338,7 @@ class _Pod:
         return {
             "name": name,
             "image": template.image or f"{self._owner.repository}:{template.version}",
-            # The kubelet expands $(NAME) in a command.
+            # Escape dollar signs, because the kubelet expands $(NAME) in commands.
             "command": [each.replace("$", "$$") for each in command],
             "env": [
                 {
@@ -347,7 +363,7 @@ class _Pod:
         }
 
     def job(self, name: str, order: str, container: Json) -> Json:
-        """Return the manifest of a pod that runs once."""
+        """Return the manifest for a one-shot pod."""
         placement = placement_of(self._owner.names, self._template, is_job=True)
         spec = {"containers": [container], "restartPolicy": "Never", **placement}
         return self.manifest(name, "job", {"restore": order}, spec)
@@ -362,9 +378,9 @@ class _Pod:
         metadata = self._owner.metadata(name, _foreign(settings.labels) | labels)
         copied = {k: v for k, v in msgspec.to_builtins(settings).items() if k in _COPIED}
         common = {
-            # The first claim in the list is assumed to be the member's.
+            # The first volume claim in this list is assumed to be the member's data volume.
             "volumes": [*self._volumes, *settings.volumes],
-            # The user's sidecars start before the archiver and stop after it, because it may need them.
+            # The archiver may depend on the user's sidecars, so they must start before it and stop after it.
             "initContainers": [*settings.init_containers, *spec.get("initContainers", ())],
             "automountServiceAccountToken": False,
             "enableServiceLinks": False,
@@ -375,7 +391,7 @@ class _Pod:
 
 
 def _foreign(marks: dict[str, str]) -> dict[str, str]:
-    """Return labels or annotations without the keys that the operator reserves."""
+    """Filter out any label or annotation keys that are reserved for the operator."""
     return {key: value for key, value in marks.items() if not key.startswith(key_of(""))}
 
 
@@ -384,7 +400,10 @@ def _secret(name: str, *, is_optional: bool = False) -> Json:
 
 
 def _certificates(names: Names) -> Json:
-    """Return the volume with a member's certificates. Provided and issued certificates get the same file names."""
+    """Return the volume that contains a member's certificates.
+
+    The file names are the same for user-provided and operator-issued certificates.
+    """
     if names.provided is None:
         return _secret(names.member_secret)
 
@@ -398,7 +417,10 @@ def _certificates(names: Names) -> Json:
 
 
 def _sidecar(pod: _Pod, backup: Backup) -> Json:
-    """Return the archiver. As a sidecar it stops after the member, and so archives its last write."""
+    """Return the spec for the archiver container.
+
+    The archiver runs as a sidecar, so it stops after the member and can archive the member's final write.
+    """
     durations = {"keep": backup.window, "base-every": backup.base_every}
     if backup.can_prove:
         durations["prove-every"] = backup.prove_every

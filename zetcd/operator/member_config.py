@@ -1,4 +1,4 @@
-"""Writes a member's TOML file, and checks ``spec.config`` with zetcd's own rules."""
+"""Generates a member's TOML configuration file and checks ``spec.config`` using zetcd's own validation."""
 
 from __future__ import annotations
 
@@ -12,7 +12,7 @@ from zetcd.operator import names as paths
 from zetcd.operator.names import Names
 from zetcd.operator.spec import Json, Template, release_of
 
-#: Settings that the operator depends on, or derives from other fields.
+#: Settings that are reserved because the operator depends on them or derives them from other fields.
 _RESERVED: Final = (
     "name",
     "data-dir",
@@ -40,7 +40,10 @@ _FIELDS: Final = {
 def config_of(
     names: Names, member: str, incarnation: str, template: Template, join: tuple[str, ...]
 ) -> str:
-    """Return the configuration of a member that joins these members, or bootstraps a cluster if there are none."""
+    """Return a member's TOML configuration.
+
+    The member joins the peers listed in ``join``, or bootstraps a new cluster if that list is empty.
+    """
     table = _table(names, member, incarnation, template, join)
     sections = {key: value for key, value in table.items() if isinstance(value, dict)}
     lines = [f"{key} = {toml_of(value)}" for key, value in table.items() if key not in sections]
@@ -50,16 +53,16 @@ def config_of(
 
 
 def problems_of(names: Names, template: Template) -> str:
-    """Describe the problems in ``spec.config``. The result is empty if it is valid."""
+    """Return a description of any problems in ``spec.config``, or an empty string if it is valid."""
     try:
         for key in tomllib.loads(template.config):
             if key in _FIELDS:
-                return f"spec.config has {key}: write {_FIELDS[key]} instead"
+                return f"{key} cannot be set in spec.config; use {_FIELDS[key]} instead"
             if key in _RESERVED or key.endswith("-urls"):
-                return f"spec.config has {key}, which the operator sets: remove it"
+                return f"{key} is managed by the operator; remove it from spec.config"
         config_from_table(_table(names, f"{names.cluster}-0", "check", template, ()))
     except tomllib.TOMLDecodeError as error:
-        return f"spec.config is not TOML: {error}; strings need quotes"
+        return f"spec.config is not valid TOML: {error}; note that strings must be quoted"
     except ConfigError as error:
         return "spec.config: " + " / ".join(map(str, error.problems))
     return ""
@@ -79,7 +82,7 @@ def _table(
         "initial-cluster-token": incarnation,
         "quota-backend-bytes": template.quota_bytes,
     }
-    # Earlier releases refuse the setting; for them the operator disarms the alarm.
+    # Older releases reject this setting. On those releases, the operator disarms the alarm instead.
     if release_of(template.version) >= (0, 4):
         table.setdefault("auto-disarm-nospace", True)
     if join:
@@ -95,9 +98,9 @@ def _table(
     if names.has_tls:
         table["client-transport-security"] = _security("tls", "ca")
         if not template.client_auth:
-            # Clear the trusted CA too, because as in etcd, setting it makes client certificates mandatory.
+            # Clear the trusted CA as well. As in etcd, configuring one makes client certificates mandatory.
             table["client-transport-security"] |= {"trusted-ca-file": "", "client-cert-auth": False}
-        # DNS lags behind new pods, so the address of a peer cannot be checked against its name.
+        # DNS records for new pods take time to appear, so a peer's address cannot be verified against its host name.
         unchecked = {"skip-client-san-verification": True}
         table["peer-transport-security"] = _security("peer", "peer-ca") | unchecked
     return table

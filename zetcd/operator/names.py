@@ -1,4 +1,4 @@
-"""The names, labels, paths and URLs of one cluster."""
+"""Defines the object names, labels, paths and URLs used for a cluster."""
 
 from __future__ import annotations
 
@@ -10,7 +10,7 @@ from zetcd.operator.spec import Tls, TlsSecrets
 GROUP: Final = "zetcd.dev"
 API_VERSION: Final = f"{GROUP}/v1alpha1"
 CLUSTER_LABEL: Final = f"{GROUP}/cluster"
-#: The label for a pod's role: ``voter``, ``member`` (not known to be a voter) or ``job``.
+#: The label that indicates a pod's role: ``voter``, ``member`` (not known to be a voter) or ``job``.
 ROLE_LABEL: Final = f"{GROUP}/role"
 MANAGED_BY: Final = {"app.kubernetes.io/managed-by": "zetcd-operator"}
 
@@ -26,30 +26,31 @@ TLS_PATH: Final = "/etc/zetcd/tls"
 DISK_KEYS_PATH: Final = "/etc/zetcd/encryption/keys"
 NATIVE_PATH: Final = "/etc/zetcd/native"
 BACKUP_PATH: Final = "/backup"
-#: The file names in the ``spec.native`` Secret, for the members' secret key and the clients' public keys.
+#: The names of the files in the ``spec.native`` Secret that contain the members' secret key and the clients' public
+#: keys, respectively.
 NATIVE_FILES: Final = ("members.key", "clients.pub")
-#: The keys of a Secret with a certificate.
+#: The data keys in a TLS Secret.
 TLS_FILES: Final = ("ca.crt", "tls.crt", "tls.key")
 
 
 def key_of(field: str) -> str:
-    """Return the label or annotation that holds a field."""
+    """Return the label or annotation key under which a field is stored."""
     return f"{GROUP}/{field.replace('_', '-')}"
 
 
 def place_in_pod(place: str, claim: str) -> str:
-    """Return a URL unchanged, or translate a path within ``claim`` to its location in a pod that mounts it."""
+    """Translate a path within ``claim`` to its mounted location in the pod. URLs are returned unchanged."""
     return f"{BACKUP_PATH}/{place}" if claim else place
 
 
 def number_of(member: str) -> int:
-    """Return the number at the end of a member's name; -1 if there is none."""
+    """Return the numeric suffix of a member's name, or -1 if it has none."""
     digits = member.rpartition("-")[2]
     return int(digits) if digits.isascii() and digits.isdigit() else -1
 
 
 def _as_read_back(host: str) -> str:
-    """Normalize a host to its form in a certificate, because an IPv6 address has several spellings.
+    """Normalize a host to the form used in certificates, since an IPv6 address can be written in several ways.
 
     >>> _as_read_back("fd00:0:0::07"), _as_read_back("example.org")
     ('fd00::7', 'example.org')
@@ -66,32 +67,32 @@ class Names(NamedTuple):
     cluster: str
     namespace: str
     has_tls: bool = True
-    #: The Secrets that the user provides; None if the operator issues the certificates, or TLS is off.
+    #: The user-provided Secrets, or None if the operator issues the certificates or TLS is disabled.
     provided: TlsSecrets | None = None
 
     @classmethod
     def of(cls, cluster: str, namespace: str, tls: Tls) -> Names:
-        """Return the names of a resource with this ``spec.tls``."""
+        """Return the names for a resource with the given ``spec.tls`` settings."""
         return cls(cluster, namespace, tls.mode != "Disabled", tls.secrets)
 
     @property
     def headless(self) -> str:
-        """The service that gives each member its DNS name."""
+        """The name of the headless Service that provides a DNS name for each member."""
         return f"{self.cluster}-members"
 
     @property
     def authority_secret(self) -> str:
-        """The Secret with the keys of the authorities."""
+        """The name of the Secret that contains the CA keys."""
         return f"{self.cluster}-ca"
 
     @property
     def member_secret(self) -> str:
-        """The Secret that members mount."""
+        """The name of the certificate Secret that is mounted in member pods."""
         return f"{self.cluster}-members"
 
     @property
     def client_secret(self) -> str:
-        """The Secret with the certificate of the user root."""
+        """The name of the Secret that contains the root user's client certificate."""
         return self.provided.client if self.provided else f"{self.cluster}-client"
 
     @property
@@ -101,38 +102,38 @@ class Names(NamedTuple):
 
     @property
     def check(self) -> str:
-        """The name of the pod that lists the archive before a cluster is bootstrapped."""
+        """The name of the pod that lists the archive's contents before a cluster is bootstrapped."""
         return f"{self.cluster}-archive"
 
     @property
     def scheme(self) -> str:
-        """The scheme of client and peer URLs."""
+        """The scheme used in client and peer URLs."""
         return "https" if self.has_tls else "http"
 
     @property
     def endpoint(self) -> str:
-        """The URL of the service for clients."""
+        """The URL of the client Service."""
         return f"{self.scheme}://{self.cluster}.{self.namespace}.svc:{CLIENT_PORT}"
 
     def host(self, member: str) -> str:
-        """Return a member's DNS name, without the cluster's domain."""
+        """Return a member's DNS name, without the Kubernetes cluster domain suffix."""
         return f"{member}.{self.headless}.{self.namespace}.svc"
 
     def peer_url(self, member: str) -> str:
-        """Return where the other members reach a member."""
+        """Return the URL that peers use to connect to a member."""
         return f"{self.scheme}://{self.host(member)}:{PEER_PORT}"
 
     def client_url(self, member: str) -> str:
-        """Return where clients reach a member."""
+        """Return the URL that clients use to connect to a member."""
         return f"{self.scheme}://{self.host(member)}:{CLIENT_PORT}"
 
     def server_names(self, extra: tuple[str, ...]) -> tuple[str, ...]:
-        """Return the host names that the members' certificate covers."""
+        """Return the host names to include in the members' server certificate."""
         service = f"{self.cluster}.{self.namespace}"
         hosts = (f"{service}.svc", self.host("*"))
         own = (self.cluster, service, *hosts, *(f"{each}.cluster.local" for each in hosts))
         return tuple(sorted({*own, "localhost", "127.0.0.1", "::1", *map(_as_read_back, extra)}))
 
     def kubectl(self, arguments: str) -> str:
-        """Return a command for this namespace."""
+        """Return a kubectl command line that targets this cluster's namespace."""
         return f"kubectl -n {self.namespace} {arguments}"

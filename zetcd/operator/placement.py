@@ -1,4 +1,4 @@
-"""Where a pod may run: ``spec.spread``, together with the affinity and the constraints in ``spec.pod``."""
+"""Builds pod scheduling rules from ``spec.spread`` and from the affinity and constraints in ``spec.pod``."""
 
 from __future__ import annotations
 
@@ -12,9 +12,10 @@ _PREFERRED: Final = "preferredDuringSchedulingIgnoredDuringExecution"
 
 
 def placement_of(names: Names, template: Template, *, is_job: bool = False) -> Json:
-    """Return the fields of a pod's spec that control its placement.
+    """Return the pod spec fields that control where the pod is scheduled.
 
-    A job binds its volume to a node, so it may run only where a member may. It has no anti-affinity to the members.
+    Running a job binds its volume to a node, so jobs are restricted to nodes on which a member can run. The
+    anti-affinity rules for members do not apply to jobs.
     """
     affinity = dict(template.pod.affinity)
     avoided = affinity.pop("podAntiAffinity", None)

@@ -1,6 +1,7 @@
-"""Builds the resource's status, which is only a report for users and tools. No rule reads it.
+"""Builds the resource's status. The status is intended for users and tools and is never read by the rules.
 
-The status omits values that change with every write to the store, so a stable cluster causes no Kubernetes writes.
+Values that change on every write to the store are left out of the status, so that a stable cluster does not generate
+any Kubernetes API writes.
 """
 
 from __future__ import annotations
@@ -25,27 +26,27 @@ from zetcd.operator.rules.volumes import usable_volumes
 from zetcd.operator.spec import Json, bytes_of
 from zetcd.operator.world import Archive, SpecRefusal
 
-#: Why a condition is false, as a one-word reason and a sentence; None if the condition is true.
+#: A one-word reason and a message explaining why a condition is false, or None if the condition is true.
 Problem = tuple[str, str] | None
 
-#: An archive may lag by this time beyond ``backup.every``, as in the alert ZetcdArchiveBehind.
+#: How much archive lag is tolerated on top of ``backup.every``. This matches the ZetcdArchiveBehind alert.
 _LAG_SECONDS: Final = 50
 _SPACE_REASONS: Final = {"alarm-nospace": "AlarmNoSpace", "space-low": "QuotaNear"}
 
 
 def bare_status(state: State, text: str, refusal: SpecRefusal | None) -> Json:
-    """Return the status of a resource that has no cluster."""
+    """Return the status for a resource that does not have a cluster."""
     problem = (refusal.reason, refusal.text) if refusal else None
     conditions = [_condition("SpecAccepted", problem)]
     conditions += [_condition(kind, (state.value, text)) for kind in ("Available", "Settled")]
-    text = f"the spec is refused: {refusal.text}" if refusal else text
+    text = f"the spec was rejected: {refusal.text}" if refusal else text
     return {"state": state.value, "next": text, "conditions": conditions}
 
 
 def status_of(
     cluster: Cluster, shown: Step, refusal: SpecRefusal | None, chores: tuple[Step, ...] = ()
 ) -> Json:
-    """Return the new status. It is empty if the step is routine and the status should stay unchanged."""
+    """Return the new status, or an empty one if the step is routine and the status should be left unchanged."""
     if shown.actions and not shown.text:
         return {}
     if shown.state is State.DEGRADED and not (leader_of(cluster.verdict) or _is_served(cluster)):
@@ -54,9 +55,9 @@ def status_of(
     names, replicas = cluster.names, cluster.replicas
     text = shown.text or next((each[1] for each in problems.values() if each), "")
     if is_changing(cluster):
-        text = text or "the certificate authority is being changed"
+        text = text or "the certificate authority is being rotated"
     if refusal:
-        text = f"the spec is refused, and the previous spec stays in force: {refusal.text}. {shown.text}"
+        text = f"the new spec was rejected, so the previous spec remains in effect: {refusal.text}. {shown.text}"
     status = {
         "state": shown.state.value,
         "next": text.strip(),
@@ -80,7 +81,7 @@ def status_of(
 
 
 def with_failure(status: Json, text: str, is_lasting: bool) -> Json:
-    """Return the status after a step has failed."""
+    """Return a copy of the status, updated to report a failed step."""
     state = State.STUCK.value if is_lasting else status.get("state", State.CREATING.value)
     others = [each for each in status.get("conditions", ()) if each["type"] != "Settled"]
     return status | {
@@ -96,12 +97,12 @@ def _condition(kind: str, problem: Problem) -> Json:
 
 
 def _is_served(cluster: Cluster) -> bool:
-    """Return whether the Service routes to at least one member."""
+    """Return whether the client Service is routing traffic to at least one member."""
     return any(each.pod and each.pod.is_voter and each.pod.is_ready for each in cluster.replicas)
 
 
 def _unreached(cluster: Cluster, chores: tuple[Step, ...]) -> Problem:
-    """Return the parts of the spec that are not fulfilled yet, apart from member readiness."""
+    """Describe any way in which the cluster does not yet match the spec, ignoring member readiness."""
     if text := next((each.text for each in chores if each.text), ""):
         return State.UPDATING.value, text
     asked = cluster.spec.storage.size
@@ -134,7 +135,7 @@ def _problems(
 
 
 def _health(cluster: Cluster) -> Problem:
-    """Return the verdict's most severe finding; its code is the reason."""
+    """Return the most severe finding in the health verdict, using its code as the condition's reason."""
     assert cluster.verdict is not None
     for each in cluster.verdict.findings:
         if each.severity is not Severity.NOTE:
@@ -145,7 +146,7 @@ def _health(cluster: Cluster) -> Problem:
 def _space(cluster: Cluster) -> Problem:
     for finding in cluster.verdict.findings if cluster.verdict else ():
         if finding.code in _SPACE_REASONS:
-            return _SPACE_REASONS[finding.code], f"{finding.text} Raise spec.quota."
+            return _SPACE_REASONS[finding.code], f"{finding.text} Increase spec.quota."
     for each in cluster.replicas:
         if (
             each.claim is not None
@@ -153,13 +154,14 @@ def _space(cluster: Cluster) -> Problem:
         ):
             command = cluster.names.kubectl(f"annotate pod {each.name} zetcd.dev/replace=true")
             text = (
-                f"{each.claim.name} has not grown. For a new volume of spec.storage.size: {command}"
+                f"{each.claim.name} has not been expanded. To replace it with a new volume sized according to "
+                f"spec.storage.size, run: {command}"
             )
             return "VolumeCannotGrow", text
         if is_nearly_full(each):
             return (
                 "VolumeNearlyFull",
-                f"the volume of {each.name} is nearly full: raise spec.storage.size",
+                f"the volume for {each.name} is nearly full; increase spec.storage.size",
             )
     return None
 
@@ -167,11 +169,11 @@ def _space(cluster: Cluster) -> Problem:
 def _certificates(cluster: Cluster) -> Problem:
     bundle = cluster.world.member_bundle
     if bundle is None:
-        return "NotIssued", "the certificates are not issued yet"
+        return "NotIssued", "the certificates have not been issued yet"
     if bundle.expires - cluster.now < URGENT_SECONDS:
         return (
             "ExpiresSoon",
-            f"the members' certificates expire at {timestamp(int(bundle.expires))}",
+            f"the member certificates expire at {timestamp(int(bundle.expires))}",
         )
     return None
 
@@ -188,25 +190,37 @@ def _archive_problem(cluster: Cluster) -> Problem:
     backup, archives = cluster.spec.backup, _archives(cluster)
     assert backup is not None
     if not cluster.replicas:
-        return "NotArchived", "there is no member yet"
+        return "NotArchived", "the cluster has no members yet"
     logs = _archiver_logs(cluster, cluster.leader or cluster.replicas[0].name)
     for each in cluster.verdict.findings if cluster.verdict else ():
         if each.code == BACKUP_DISPUTED:
             status = cluster.names.kubectl(
                 f"exec {cluster.leader or cluster.replicas[0].name} -- zetcdctl status"
             )
-            return "Disputed", f"another copy of the cluster has used the archive: {status}"
+            return (
+                "Disputed",
+                f"another copy of this cluster has used the same archive; for details, run: {status}",
+            )
     if not any(each.window_start for each in archives):
-        return "NotArchived", f"the archive is empty or out of reach: {logs}"
+        return "NotArchived", f"the archive is empty or unreachable; for details, run: {logs}"
     if min(each.lag for each in archives) > parse_duration(backup.every) + _LAG_SECONDS:
-        return "Lagging", f"the archive is behind: {logs}"
-    # Name a member whose archiver found the gap, because only its log has the details.
+        return "Lagging", f"archiving has fallen behind; for details, run: {logs}"
+    # Refer the user to a member whose archiver detected the gap, because only that archiver's log contains the details.
     if finders := [e.name for e in cluster.replicas if e.answer.archive and e.answer.archive.gaps]:
-        return "Gap", f"the archive has a gap: {_archiver_logs(cluster, finders[0])}"
+        return (
+            "Gap",
+            f"there is a gap in the archive; for details, run: {_archiver_logs(cluster, finders[0])}",
+        )
     if all(each.failing_tasks for each in archives):
-        return "TaskFails", f"a base backup, a proof or pruning has failed: {logs}"
+        return (
+            "TaskFails",
+            f"a base backup, trial restore (proof) or pruning task has failed; for details, run: {logs}",
+        )
     if backup.can_prove and not any(each.proved for each in archives):
-        return "NotProved", f"no proof of the archive has passed yet: {logs}"
+        return (
+            "NotProved",
+            f"the archive has not passed a trial restore (proof) yet; for details, run: {logs}",
+        )
     return None
 
 
@@ -235,7 +249,7 @@ def _member(cluster: Cluster, replica: Replica) -> Json:
 
 
 def _kept_volumes(cluster: Cluster) -> list[Json]:
-    """Return the incarnations that a restore can go back to, the most recently used first."""
+    """List the earlier cluster incarnations whose volumes can still be restored, most recently used first."""
     keep = parse_duration(cluster.spec.storage.keep_old_volumes)
     kept = [
         (name, max(each.superseded for each in claims), claims[0].owner == cluster.world.uid)

@@ -1,4 +1,7 @@
-"""The spec of an ``EtcdCluster``. charts/zetcd-crds describes and validates each field; a test compares the two."""
+"""Defines the ``EtcdCluster`` spec.
+
+The CRD in charts/zetcd-crds documents and validates each field. A test checks that it matches this module.
+"""
 
 from __future__ import annotations
 
@@ -19,17 +22,17 @@ _QUOTA_MAX: Final = 8 << 30
 
 
 class SpecPart(msgspec.Struct, frozen=True, rename="camel", omit_defaults=True):
-    """The base class for the sections of the resource."""
+    """Base class for the sections of the ``EtcdCluster`` spec."""
 
 
 class SecretName(SpecPart, frozen=True):
-    """Names a Secret in the namespace of the resource."""
+    """A reference to a Secret in the resource's namespace."""
 
     name: str
 
 
 class Storage(SpecPart, frozen=True):
-    """The volume of each member."""
+    """The settings for each member's volume."""
 
     size: str
     class_name: str = ""
@@ -51,21 +54,21 @@ class Tls(SpecPart, frozen=True):
     mode: Literal["Managed", "Provided", "Disabled"] = "Managed"
     authority: int = 1
     extra_names: tuple[str, ...] = ()
-    #: The Secrets with the certificates. They are required with ``Provided``, and not allowed otherwise.
+    #: The Secrets that contain the certificates. Required in ``Provided`` mode and not allowed in other modes.
     secrets: TlsSecrets | None = None
     #: Whether clients must present a certificate.
     client_auth: bool = True
 
 
 class SecretKey(SpecPart, frozen=True):
-    """Names one value of a Secret in the namespace of the resource."""
+    """A reference to one key of a Secret in the resource's namespace."""
 
     name: str
     key: str = "password"
 
 
 class Auth(SpecPart, frozen=True):
-    """Authentication with passwords."""
+    """The password authentication settings."""
 
     root_password: SecretKey
 
@@ -77,13 +80,13 @@ class Encryption(SpecPart, frozen=True):
 
 
 class Native(SpecPart, frozen=True):
-    """The keys of the native protocol."""
+    """The keys used by the native protocol."""
 
     keys: SecretName
 
 
 class PodSettings(SpecPart, frozen=True):
-    """Settings that are copied into each pod. The fields have Kubernetes' own names and types."""
+    """Settings that are copied into each pod. The fields have the same names and types as in Kubernetes."""
 
     labels: dict[str, str] = field(default_factory=dict)
     annotations: dict[str, str] = field(default_factory=dict)
@@ -98,26 +101,26 @@ class PodSettings(SpecPart, frozen=True):
     topology_spread_constraints: tuple[Json, ...] = ()
     volumes: tuple[Json, ...] = ()
     init_containers: tuple[Json, ...] = ()
-    #: This field and the next apply to each of zetcd's containers.
+    #: The volume mounts and environment variables apply to every zetcd container.
     volume_mounts: tuple[Json, ...] = ()
     env: tuple[Json, ...] = ()
 
 
 class Service(SpecPart, frozen=True):
-    """Settings that are copied into both Services."""
+    """Settings that apply to both the client Service and the headless Service."""
 
     ip_family_policy: Literal["SingleStack", "PreferDualStack", "RequireDualStack"]
 
 
 class Spread(SpecPart, frozen=True):
-    """The anti-affinity between members."""
+    """The anti-affinity settings that spread members across hosts and zones."""
 
     hosts: Literal["Required", "Preferred", "Disabled"] = "Required"
     zones: Literal["Required", "Preferred", "Disabled"] = "Preferred"
 
 
 class Backup(SpecPart, frozen=True):
-    """The options of ``zetcd backup run``."""
+    """The options passed to ``zetcd backup run``."""
 
     to: str
     claim: str = ""
@@ -129,31 +132,31 @@ class Backup(SpecPart, frozen=True):
     window: str = "168h"
     base_every: str = "24h"
     prove_every: str = "24h"
-    #: Resource requests and limits of the archiver's container.
+    #: Resource requests and limits for the archiver container.
     resources: Json = field(default_factory=dict)
 
     @property
     def can_prove(self) -> bool:
-        """Whether the members can read their archive."""
+        """Whether the members can read their own archive, as required for a trial restore."""
         return not self.recipients or self.identity is not None
 
 
 class Source(SpecPart, frozen=True):
-    """The source of a restore; by default the cluster's own archive."""
+    """The source to restore from. Defaults to the cluster's own archive."""
 
     archive: str = ""
     cluster: str = ""
     credentials: SecretName | None = None
     identity: SecretName | None = None
     snapshot: str = ""
-    #: The claim that holds the snapshot file or the archive's directory.
+    #: The claim that contains the snapshot file or the archive directory.
     claim: str = ""
     volumes: str = ""
     survivor: str = ""
 
 
 class Point(SpecPart, frozen=True):
-    """A point in an archive; by default its end."""
+    """The point in an archive to restore to. Defaults to the end of the archive."""
 
     time: str = ""
     revision: int = 0
@@ -161,7 +164,7 @@ class Point(SpecPart, frozen=True):
 
 
 class Restore(SpecPart, frozen=True):
-    """A restore request, which is carried out once for each id."""
+    """A restore request. A request with a given id runs only once."""
 
     id: str
     source: Source = field(default=Source(), name="from")
@@ -195,7 +198,7 @@ class Spec(SpecPart, frozen=True):
 class Template(SpecPart, frozen=True):
     """The settings that define a member's pod.
 
-    They do not depend on the operator's version, so an operator upgrade restarts no member.
+    The template does not depend on the operator's version, so upgrading the operator does not restart any members.
     """
 
     version: str
@@ -203,14 +206,15 @@ class Template(SpecPart, frozen=True):
     image: str = ""
     config: str = ""
     encryption: Encryption | None = None
-    #: A digest of the content of the Secret in ``encryption``.
+    #: A digest of the contents of the Secret that ``encryption`` refers to.
     keys_digest: str = ""
     native: Native | None = None
     pod: PodSettings = field(default_factory=PodSettings)
     spread: Spread = Spread()
     backup: Backup | None = None
     client_auth: bool = True
-    #: How commands in the pod log in; None if their certificate is enough, or there is no password.
+    #: The credentials that commands in the pod log in with, or None if the client certificate is sufficient or no
+    #: password is configured.
     auth: Auth | None = None
 
     @property
@@ -220,7 +224,7 @@ class Template(SpecPart, frozen=True):
 
 
 def template_of(spec: Spec, keys_digest: str = "") -> Template:
-    """Return the part of a spec that needs a restart when it changes."""
+    """Return the settings in a spec that require a restart when they change."""
     quota = (
         bytes_of(spec.quota) if spec.quota else min(bytes_of(spec.storage.size) // 6, _QUOTA_MAX)
     )
@@ -241,27 +245,30 @@ def template_of(spec: Spec, keys_digest: str = "") -> Template:
 
 
 def digest_of(content: bytes) -> str:
-    """Return a short hash. It begins with a letter, so YAML never takes it for a number."""
+    """Return a short hash that starts with a letter, so that YAML never parses it as a number."""
     return "z" + hashlib.sha256(content).hexdigest()[:9]
 
 
 def bytes_of(quantity: str) -> int:
-    """Return the bytes of a Kubernetes quantity such as ``48Gi``; 0 if it has another form."""
+    """Convert a Kubernetes quantity such as ``48Gi`` to bytes. Return 0 if the format is not recognized."""
     found = re.fullmatch(r"(\d+(?:\.\d+)?)([a-zA-Z]*)", quantity)
     return int(float(found[1]) * (_UNITS | _BINARY_UNITS).get(found[2], 0)) if found else 0
 
 
 def versions_among(marks: Iterable[str]) -> list[str]:
-    """Return the annotation values that are valid versions, sorted. Invalid values come from manual edits."""
+    """Return the annotation values that are valid versions, in sorted order.
+
+    An annotation can be invalid if it was edited manually.
+    """
     return sorted(each for each in marks if re.match(r"\d{1,4}\.\d{1,4}\.", each))
 
 
 def version_conflict(version: str, others: Iterable[str]) -> str:
-    """Return why the cluster cannot move from these versions to the given one; empty if it can."""
+    """Return why the cluster cannot move from ``others`` to ``version``, or an empty string if it can."""
     for other in versions_among(others):
         (major, minor), later = sorted([release_of(version), release_of(other)])
         if later not in ((major, minor), (major, minor + 1), (major + 1, 0)):
-            return f"version {version} cannot run beside {other}: change it one minor version at a time"
+            return f"version {version} cannot run alongside {other}; upgrade or downgrade one minor version at a time"
     return ""
 
 

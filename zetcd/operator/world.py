@@ -1,4 +1,7 @@
-"""What one pass observes of a cluster. Times are seconds since 1970, and 0 means never."""
+"""The state of a cluster as observed during one reconciliation.
+
+Timestamps are in seconds since the Unix epoch, and 0 means never.
+"""
 
 from __future__ import annotations
 
@@ -11,101 +14,104 @@ from zetcd.messages.cluster import AlarmMember, Member
 from zetcd.operator.names import Names
 from zetcd.operator.spec import Json, Spec, SpecPart, Template
 
-#: The job id of the archive check. It cannot collide with a restore's id.
+#: The job id used for the archive check. It never collides with a restore id.
 ARCHIVE_CHECK: Final = "Check"
 
 
 class Waits(Struct, frozen=True):
-    """How long the rules wait, in seconds."""
+    """The delays and timeouts used by the operator's rules, in seconds."""
 
-    #: The other members must have been ready for this time before one is restarted or removed.
+    #: How long the other members must have been ready before a member is restarted or removed.
     settle: float = 30
-    #: If a member does not start within this time, it is replaced or the update is halted.
+    #: How long to wait for a member to start before replacing it or halting the update.
     patience: float = 600
-    #: Pause between the steps of a change of certificate authority, so that clients can load the new files.
+    #: The delay between the steps of a CA rotation, which gives clients time to load the new files.
     overlap: float = 86_400
-    #: Interval between passes while nothing happens.
+    #: The interval between reconciliations when nothing is changing.
     resync: float = 30
 
 
 class Record(SpecPart, frozen=True):
-    """State that must survive operator restarts. It is kept in the status, which users' tools leave alone."""
+    """State that must survive operator restarts.
+
+    The record is stored in the resource's status, because user tooling does not modify the status.
+    """
 
     #: The resource's uid. A record that was copied from another resource is ignored.
     uid: str
     #: The name of the set of volumes in use. Each restore from an archive or snapshot creates a new set.
     incarnation: str
-    #: The last spec that was not refused.
+    #: The most recently accepted spec.
     accepted: Spec
-    #: The last template that all members have run with.
+    #: The most recent template that was rolled out to all members.
     applied: Template
-    #: Once this is set, no member is told to bootstrap a cluster.
+    #: Whether the cluster has been bootstrapped. Once this is set, no member is configured to bootstrap it again.
     founded: bool = False
-    #: The lowest number that no member has used yet.
+    #: The lowest member number that has not been used yet.
     next_number: int = 0
     #: The id under which the cluster is archived.
     cluster_id: str = ""
-    #: Ids of the restores that were carried out.
+    #: The ids of the restores that have already run.
     restores: tuple[str, ...] = ()
-    #: The survivor from which a single-member cluster is being forced.
+    #: The surviving member that is being used to force a new single-member cluster.
     survivor: str = ""
-    #: The revision at which the last change of version began.
+    #: The cluster's revision at the start of the most recent version change.
     upgrade_revision: int = 0
-    #: The activity to report until the cluster has all its members.
+    #: The operation to show in the status until the cluster has reached its full size.
     activity: Literal["", "Creating", "Restoring", "Replacing"] = ""
-    #: The id of a restore that was skipped, because it was in the initial spec and may already have been carried out.
+    #: The id of a restore that was skipped because it was in the initial spec and may have run already.
     skipped: str = ""
-    #: The uids of the copied claims that the last restore has chosen.
+    #: The uids of the copied claims that the most recent restore selected.
     copies: tuple[str, ...] = ()
 
 
 class Claim(Struct, frozen=True, kw_only=True):
-    """A member's PersistentVolumeClaim. ``owner`` and all later fields are stored as annotations."""
+    """A member's PersistentVolumeClaim. The fields from ``owner`` onward are stored as annotations."""
 
     name: str
     uid: str = ""
     member: str
     incarnation: str
     created: float = 0
-    #: Size of the claim's volume, or the requested size until it has a volume.
+    #: The size of the bound volume, or the requested size if the claim is not bound yet.
     size: int = 0
-    #: The requested size while the volume is being expanded; otherwise 0.
+    #: The requested size if the volume is being expanded, and 0 otherwise.
     growing_to: int = 0
     class_name: str = ""
-    #: Whether the claim is being deleted, or its volume is gone.
+    #: Whether the claim is being deleted or its volume no longer exists.
     is_lost: bool = False
-    #: Whether Kubernetes deletes the claim together with the resource.
+    #: Whether Kubernetes will delete the claim when the resource is deleted.
     is_dependent: bool = False
-    #: The uid of the resource.
+    #: The uid of the resource that owns the claim.
     owner: str = ""
-    #: The member id in hexadecimal; empty until the member has been added to the cluster, or restored.
+    #: The member id in hexadecimal. It is empty until the member has been added to the cluster or restored.
     member_id: str = ""
-    #: Digest of the template that the claim's member should run with.
+    #: The digest of the pod template that the member should use.
     template: str = ""
-    #: The node on which the claim's member last ran.
+    #: The Kubernetes node that the member last ran on.
     node: str = ""
-    #: When the claim was retired. It is never mounted again.
+    #: The time at which the claim was retired. A retired claim is never mounted again.
     retired: float = 0
-    #: When another set of volumes replaced the one that this claim belongs to.
+    #: The time at which this claim's volume set was replaced by another set.
     superseded: float = 0
-    #: The time of the last attempt to expand the volume, and the requested size.
+    #: The time of the most recent attempt to expand the volume, and the size that was requested.
     grown: float = 0
     grown_to: int = 0
     defragmented: float = 0
-    #: The claim's uid, recorded before any pod mounts it. A copied claim gets a new uid, so a mismatch reveals the
-    #: copy.
+    #: The claim's original uid, recorded before any pod mounts the claim. A copied claim gets a new uid, so a mismatch
+    #: indicates a copy.
     known_uid: str = ""
-    #: The peer URL that is stored in the volume's data. It is empty for claims that the 0.3.0 operator created.
+    #: The peer URL stored on the volume. It is empty for claims created by the 0.3.0 operator.
     peer_url: str = ""
-    #: A marker that is set before the claim's incarnation starts serving.
+    #: A marker that is set before the incarnation that this claim belongs to starts serving clients.
     served: str = ""
-    #: The comma-separated `Record.restores` from when the claim was last in use.
+    #: The value of `Record.restores` when the claim was last in use, as a comma-separated list.
     restores: str = ""
-    #: A marker that is set while a single-member cluster is being forced from this claim.
+    #: A marker that is set while this claim is being used to force a new single-member cluster.
     survivor: str = ""
-    #: The last version with which the claim's cluster served clients.
+    #: The most recent zetcd version that served clients in this claim's cluster.
     version: str = ""
-    #: A later version that may have written to the volume during an unfinished update.
+    #: A newer zetcd version that may have written to the volume during an unfinished update.
     later_version: str = ""
 
     @property
@@ -115,16 +121,19 @@ class Claim(Struct, frozen=True, kw_only=True):
 
     @property
     def is_copy(self) -> bool:
-        """Whether a tool copied this claim from another, in which case its data may be stale or missing."""
+        """Whether this claim is a copy made by an external tool, in which case its data may be stale or missing."""
         return self.known_uid not in ("", self.uid)
 
     @property
     def orders(self) -> list[str]:
-        """The ids in ``restores``."""
+        """The restore ids in ``restores``, as a list."""
         return self.restores.split(",") if self.restores else []
 
     def is_moved(self, names: Names) -> bool:
-        """Return whether the data belongs to a member with another URL. A pod would then contact the wrong peers."""
+        """Return whether the volume's data belongs to a member with a different peer URL.
+
+        A pod that started from such a volume would contact the wrong peers.
+        """
         return self.peer_url not in ("", names.peer_url(self.member))
 
 
@@ -138,16 +147,16 @@ class Pod(Struct, frozen=True, kw_only=True):
     #: The digest of the pod's template.
     template: str = ""
     version: str = ""
-    #: The id of a job's restore, or `ARCHIVE_CHECK`.
+    #: If the pod is a job, either the id of the restore that it runs or `ARCHIVE_CHECK`.
     restore: str = ""
-    #: The clusters that the check found in the archive, each with the time of its last change if known.
+    #: Maps each cluster found by the archive check to its last modification time, if known.
     archived: dict[str, str] | None = None
-    #: Whether the pod's configuration lets it bootstrap a cluster.
+    #: Whether the pod is configured to bootstrap a cluster.
     founds: bool = False
     is_voter: bool = False
     #: Whether the user has annotated the pod to request its replacement.
     is_to_replace: bool = False
-    #: The value of `Bundle.changed` at the pod's last refresh.
+    #: The value of `Bundle.changed` when the pod's certificates were last refreshed.
     certificates: float = 0
     node: str = ""
     address: str = ""
@@ -162,13 +171,13 @@ class Pod(Struct, frozen=True, kw_only=True):
     #: Why the scheduler or the kubelet cannot start the pod.
     obstacle: str = ""
     restarts: int = 0
-    #: Exit code of the main container's last run, and the last error in its log.
+    #: The exit code from the main container's most recent run, and the last error that it logged.
     exit_code: int | None = None
     error: str = ""
 
 
 class Node(Struct, frozen=True):
-    """A node that a member runs on, or last ran on."""
+    """The Kubernetes node that a member is running on or last ran on."""
 
     exists: bool = True
     unreachable_since: float = 0
@@ -176,7 +185,7 @@ class Node(Struct, frozen=True):
 
 
 class Archive(Struct, frozen=True):
-    """The state of a member's archive, according to its metrics."""
+    """The state of the archive, as reported by a member's metrics."""
 
     lag: float = 0
     gaps: int = 0
@@ -188,7 +197,8 @@ class Archive(Struct, frozen=True):
 class MemberAnswer(Struct, frozen=True, kw_only=True):
     """The state that a running member reports about itself."""
 
-    #: The member's verdict; None if it did not answer on its client port, in which case ``error`` says why.
+    #: The member's health verdict, or None if the member did not respond on its client port. In that case, ``error``
+    #: contains the reason.
     verdict: Verdict | None = None
     error: str = ""
     revision: int = 0
@@ -196,31 +206,34 @@ class MemberAnswer(Struct, frozen=True, kw_only=True):
     file_bytes: int = 0
     used_bytes: int = 0
     archive: Archive | None = None
-    #: When the first of the member's loaded certificates expires. `authority_expires` is the same for its newest CAs.
+    #: The earliest expiry time among the certificates that the member has loaded. `authority_expires` is the equivalent
+    #: for its newest CAs.
     leaf_expires: float = 0
     authority_expires: float = 0
-    #: Whether the member has scrubbed its whole store without a finding. During a repair, that store may be an
-    #: empty one.
+    #: Whether the member has scrubbed its entire store and found no damage. During a repair, the scrubbed store may be
+    #: empty.
     is_scrubbed: bool = False
-    #: The share of the store that the current scrub has read; None if the metrics do not report it.
+    #: The fraction of the store that the current scrub has read, or None if the metrics do not report it.
     scrub_progress: float | None = None
-    #: Whether the member's metrics show a repair. The verdict of a 0.3.0 leader does not include repairs.
+    #: Whether the member's metrics show a repair in progress. A 0.3.0 leader does not report repairs in its health
+    #: verdict.
     is_repairing: bool = False
-    #: Whether the member requires a login, and the operator's login has failed.
+    #: Whether the member requires authentication and the operator failed to log in.
     is_denied: bool = False
 
 
 class Authority(Struct, frozen=True):
-    """The newest pair of authorities, one for clients and one for members."""
+    """The newest pair of CAs, one for clients and one for members."""
 
-    #: The expiry time. It also identifies the pair, because each pair expires later than the previous one.
+    #: The time at which both CAs expire. It also serves as their id, because each new pair of CAs expires later than
+    #: the previous pair.
     expires: float
     #: The highest value of ``tls.authority`` for which new CAs have been created.
     generation: int
 
 
 class Bundle(Struct, frozen=True, kw_only=True):
-    """A Secret with certificates and the authorities to trust. Authorities are identified by expiry time."""
+    """A Secret containing certificates and trusted CAs. Each CA is identified by its expiry time."""
 
     trusted: tuple[float, ...]
     issuer: float
@@ -230,7 +243,7 @@ class Bundle(Struct, frozen=True, kw_only=True):
 
 
 class Orphan(Struct, frozen=True):
-    """An object that the operator has made, and that has no owner, as after ``--cascade=orphan``."""
+    """An operator-created object that has no owner, for example after a deletion with ``--cascade=orphan``."""
 
     kind: str
     name: str
@@ -238,7 +251,7 @@ class Orphan(Struct, frozen=True):
 
 
 class SpecRefusal(Struct, frozen=True):
-    """Why a spec is not applied."""
+    """The reason that a spec was rejected."""
 
     reason: str
     text: str
@@ -254,27 +267,29 @@ class World(Struct, frozen=True, kw_only=True):
     spec: Spec
     waits: Waits = Waits()
     is_deleted: bool = False
-    #: Why zetcd's configuration check or the apiserver rejects a new spec.
+    #: The reason that zetcd's configuration check or the API server rejected the new spec, if any.
     refusal: SpecRefusal | None = None
     record: Record | None = None
-    #: The record in the 0.3.0 operator's annotation. Users' tools may delete it or restore a stale version.
+    #: The record that the 0.3.0 operator stored in an annotation. User tooling may delete the annotation or revert it
+    #: to a stale value.
     annotation: Record | None = None
-    #: The digest of each existing disk key Secret, by Secret name.
+    #: The digest of each existing Secret that contains disk encryption keys, indexed by Secret name.
     key_digests: dict[str, str] = field(default_factory=dict)
     pods: tuple[Pod, ...] = ()
     claims: tuple[Claim, ...] = ()
-    #: Nodes by name. They are read only while a member is down or there are too many members.
+    #: The Kubernetes nodes, keyed by name. They are fetched only when a member is down or the cluster has too many
+    #: members.
     nodes: dict[str, Node] = field(default_factory=dict)
-    #: The specs of the Services and the PodDisruptionBudget, by kind and name.
+    #: The specs of the Services and the PodDisruptionBudget, keyed by kind and name.
     objects: dict[tuple[str, str], Json] = field(default_factory=dict)
     authority: Authority | None = None
     member_bundle: Bundle | None = None
     client_bundle: Bundle | None = None
-    #: The members' answers, by member name.
+    #: Each member's response, keyed by member name.
     answers: dict[str, MemberAnswer] = field(default_factory=dict)
-    #: The member list from a linearizable read, or None if there is no leader or it did not answer.
+    #: The member list from a linearizable read, or None if there is no leader or the leader did not respond.
     members: tuple[Member, ...] | None = None
     alarms: tuple[AlarmMember, ...] = ()
     orphans: tuple[Orphan, ...] = ()
-    #: Whether the spec requires authentication, but the cluster has it disabled.
+    #: Whether authentication is required by the spec but is disabled in the cluster.
     lacks_authentication: bool = False

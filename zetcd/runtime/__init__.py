@@ -1,10 +1,10 @@
-"""The effects that actors wait on: clocks, files, mailboxes, sockets, LMDB, processes.
+"""The I/O layer for the actors: clocks, files, mailboxes, sockets, LMDB and processes.
 
 How it works
-    This package does the I/O for the actors, whose cores only decide. Each resource has a small
-    protocol (`Clock`, `Mailbox`, `FileSystem`, `Backend`) with a real implementation and a double in `tests/doubles`,
-    so that the same actor classes run as processes in production and on one thread in a simulation.
-    This package imports the formats and tables that it stores or carries (`zetcd.core.wal`, `zetcd.core.mvcc` and
-    others), but no gateway. Actors take time from `clock`; a few modules here read the system's clock to time their own
-    waits.
+    An actor's core only makes decisions, and this package performs the I/O. Each kind of resource has a small protocol
+    (`Clock`, `Mailbox`, `FileSystem`, `Backend`), a real implementation, and a test double in `tests/doubles`. The same
+    actor classes can therefore run as separate processes in production and on a single thread in a simulation. This
+    package imports the definitions of the formats and tables that it stores or transmits (such as `zetcd.core.wal` and
+    `zetcd.core.mvcc`), but never imports a gateway. Actors get the current time from `clock`, although a few modules in
+    this package read the system clock directly to time their own waits.
 """

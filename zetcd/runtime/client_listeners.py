@@ -1,4 +1,4 @@
-"""Binds the sockets that the etcd API listens on, as the first step of a gateway's start."""
+"""Binds the listening sockets for the etcd API. This is the first step of gateway startup."""
 
 from __future__ import annotations
 
@@ -28,12 +28,13 @@ def bind_listeners(
     """Return a bound socket for each URL.
 
     Args:
-        urls: as in ``listen-client-urls``.
-        is_shared: several processes bind the same addresses, and the kernel distributes connections.
-        key: name of the setting that the URLs come from, for errors.
+        urls: the URLs to bind, in the same format as ``listen-client-urls``.
+        is_shared: whether multiple processes bind the same addresses and let the kernel distribute connections among
+            them.
+        key: the name of the setting that specifies the URLs, for use in error messages.
 
     Raises:
-        PortInUse: another process listens there.
+        PortInUse: another process is already listening on one of the addresses.
     """
     listeners: list[Listener] = []
     try:
@@ -66,8 +67,9 @@ def _bind(url: str, key: str, *, is_shared: bool) -> socket.socket:
 
 
 def _bind_file(path: Path) -> socket.socket:
-    """Bind a Unix domain socket. Any user who may write to its directory may connect."""
-    # Remove a stale socket file, as etcd does. The data directory's lock ensures that no other member uses it.
+    """Bind a Unix domain socket. Any user with write access to its directory can connect."""
+    # Remove a stale socket file, as etcd does. The lock on the data directory guarantees that no other member is using
+    # the file.
     with contextlib.suppress(FileNotFoundError):
         if path.is_socket():
             path.unlink()

@@ -1,15 +1,16 @@
-"""The socket for clients of the native protocol. It carries frames without interpreting them.
+"""The socket that native protocol clients connect to. It transfers frames without interpreting them.
 
-One ROUTER socket is bound to the gateway's URLs. The server assigns the routing ids, so that a client cannot choose
-another client's id and receive its responses. If keys are configured, all URLs are encrypted, and each session starts
-as the user who owns the client's key.
+A single ROUTER socket is bound to all of the gateway's URLs. Routing ids are assigned by the server, so a client cannot
+claim another client's id to receive its responses. If keys are configured, connections to every URL are encrypted, and
+each session is initially authenticated as the user who owns the client's key.
 
 Invariants
-    - With keys, a routing id accepts requests only from the connection that sent its HELLO.
-    - Once a connection is known to have closed, nothing is sent to its routing id until its session has ended.
-    - Nothing here waits: every send and receive is non-blocking.
-    - Nothing is dropped silently. ROUTER_MANDATORY keeps a full pipe from losing responses, and non-blocking
-      mode keeps such a send from waiting forever. Every send reports its outcome.
+    - If keys are configured, requests for a routing id are accepted only from the connection that sent the HELLO for
+      that id.
+    - After a disconnect is detected, nothing is sent to that connection's routing id until its session has been closed.
+    - Every send and receive is non-blocking.
+    - No frame is dropped silently, and every send reports its outcome. ROUTER_MANDATORY prevents responses from being
+      discarded when a pipe is full, and non-blocking mode prevents the send from hanging in that case.
 """
 
 from __future__ import annotations
@@ -32,25 +33,29 @@ from zetcd.runtime.sockets.binding import bind
 from zetcd.runtime.sockets.calls import receive_routed, send_routed
 from zetcd.runtime.sockets.pyzmq_calls import has_input, origin_of
 
-#: The limit on unread responses in one client's pipe. Beyond it, the gateway buffers a few more.
+#: The maximum number of unread responses in a client's pipe. When the pipe is full, the gateway buffers a few more
+#: itself.
 _SEND_FRAMES_MAX: Final = 1_024
-#: Larger frames are sent zero-copy, because copying them would delay the turn. pyzmq frees them in a thread.
+#: Frames above this size are sent without copying, because a copy would stall the event loop. pyzmq frees them in a
+#: background thread.
 _COPIED_BYTES_MAX: Final = 16 * 1024 * 1024
-#: The length of the accept queue, which is enough for a few thousand clients that reconnect at once.
+#: The length of the accept queue. It allows a few thousand clients to reconnect at the same time.
 _BACKLOG_CONNECTIONS: Final = 4_096
-#: TCP keepalive closes the connections of vanished hosts, and the protocol's own PING expires sessions. ZMTP heartbeats
-#: are off, because libzmq 4.3.5 aborts if one is due on a connection that filled its pipe and then broke.
+#: TCP keepalive closes connections to hosts that have disappeared, and session expiry relies on the native protocol's
+#: PING. ZMTP heartbeats are disabled because libzmq 4.3.5 aborts if a heartbeat is due on a connection that broke while
+#: its pipe was full.
 _KEEPALIVE_IDLE_SECONDS: Final = 30
 _KEEPALIVE_INTERVAL_SECONDS: Final = 10
 _KEEPALIVE_PROBES: Final = 3
-#: A connection whose data stays pending for this long is closed. TCP sends no keepalive probes in that state.
+#: A connection is closed if its outgoing data remains undelivered for this long. TCP does not send keepalive probes
+#: while data is pending.
 _UNSENT_MS_MAX: Final = 60_000
 
 #: The type byte of a session's first frame.
 _HELLO: Final = bytes([FrameType.HELLO])
 _HELLO_KIND: Final = int(FrameType.HELLO)
 
-# pyzmq's enums cost a conversion on every call; this is the plain integer.
+# Use a plain integer, because pyzmq's enums have to be converted on every call.
 _NOBLOCK: Final = int(zmq.NOBLOCK)
 
 
@@ -60,20 +65,20 @@ class SendResult(IntEnum):
     SENT = 0
     #: Nothing was sent, because the client is not reading and its pipe is full.
     FULL = 1
-    #: There is no such client any more.
+    #: The client is no longer connected.
     GONE = 2
 
 
 class ClientFrame(NamedTuple):
     """One message from a client."""
 
-    #: The id of the connection, which this process never reuses.
+    #: The connection id. Ids are never reused within a process.
     routing_id: bytes
-    #: The message's only frame, or None if it did not have exactly one frame.
+    #: The frame contents, or None if the message did not consist of exactly one frame.
     frame: bytes | None
-    #: The owner of the client's key; set only for a HELLO on an encrypted connection.
+    #: The owner of the client's key. This is set only for a HELLO on an encrypted connection.
     owner: KeyOwner | None = None
-    #: The client's address without its port; set only for a HELLO.
+    #: The client's address, without the port. This is set only for a HELLO.
     address: str = ""
 
 
@@ -81,15 +86,15 @@ class ClientSocket(Protocol):
     """The interface through which a gateway talks to its clients."""
 
     def receive(self, limit: int) -> list[ClientFrame]:
-        """Return at most ``limit`` messages without waiting."""
+        """Return up to ``limit`` messages without blocking."""
         ...
 
     def send(self, routing_id: bytes, frame: bytes) -> SendResult:
-        """Send one frame without waiting."""
+        """Send one frame without blocking."""
         ...
 
     def take_closed(self) -> list[bytes]:
-        """Return the routing ids whose sessions must end before the next `receive`."""
+        """Return the routing ids whose sessions must be closed before the next call to `receive`."""
         ...
 
     @property
@@ -118,15 +123,15 @@ class ZmqClientSocket:
 
         Args:
             context: the process's ZeroMQ context.
-            urls: for example ``tcp://127.0.0.1:2382``; port 0 lets the system choose.
-            frame_bytes_max: a client that sends a larger frame is disconnected before it is
+            urls: the URLs to bind, such as ``tcp://127.0.0.1:2382``. Port 0 selects a free port.
+            frame_bytes_max: the maximum frame size. A client that exceeds it is disconnected before the frame is
             received.
-            handshake_seconds: a peer that has not finished the ZMTP handshake by then is
-                disconnected (a slow loris).
-            keys: who may connect, or None to admit every client without encryption.
+            handshake_seconds: how long a client has to complete the ZMTP handshake before it is disconnected. This
+                protects against Slowloris attacks.
+            keys: the keys that determine who may connect, or None to accept all clients without encryption.
 
         Raises:
-            zmq.ZMQError: a URL is in use or malformed; its ``errno`` says which.
+            zmq.ZMQError: a URL is already in use or is malformed, as indicated by ``errno``.
         """
         socket = context.socket(zmq.ROUTER)
         self._socket = socket
@@ -142,15 +147,15 @@ class ZmqClientSocket:
         socket.setsockopt(zmq.TCP_KEEPALIVE_IDLE, _KEEPALIVE_IDLE_SECONDS)
         socket.setsockopt(zmq.TCP_KEEPALIVE_INTVL, _KEEPALIVE_INTERVAL_SECONDS)
         socket.setsockopt(zmq.TCP_KEEPALIVE_CNT, _KEEPALIVE_PROBES)
-        # An IPv6 socket also serves IPv4 addresses.
+        # An IPv6 socket also accepts IPv4 connections.
         socket.setsockopt(zmq.IPV6, 1)
-        #: Decides which clients may connect. The actor must poll it along with this socket.
+        #: The handler that decides which clients may connect. The actor must poll it in addition to this socket.
         self.doorkeeper = Doorkeeper(context, keys, socket) if keys is not None else None
         on_failure = None if self.doorkeeper is None else self.doorkeeper.handshake_failed
         #: The connection monitor. The actor must poll it along with this socket.
         self.connections = Connections(context, socket, on_failure)
         self._gate = FloodGate()
-        #: The bound endpoints, including any ports that the system chose.
+        #: The bound endpoints, including any automatically assigned ports.
         self.endpoints: list[str] = []
         try:
             for url in urls:
@@ -166,9 +171,9 @@ class ZmqClientSocket:
         return self._socket
 
     def problem(self) -> str:
-        """Return why a client cannot connect, or an empty string if no problem is known."""
+        """Return the reason that clients cannot connect, or an empty string if there is no known problem."""
         if self._gate.is_closed:
-            return "unread frames take too much memory"
+            return "unread frames are using too much memory"
         paths = [
             each.removeprefix("ipc://") for each in self.endpoints if each.startswith("ipc://")
         ]
@@ -177,7 +182,7 @@ class ZmqClientSocket:
         return file_problem(files) or descriptor_problem()
 
     def receive(self, limit: int) -> list[ClientFrame]:
-        """Return at most ``limit`` messages without waiting, and authorize new connections."""
+        """Return up to ``limit`` messages without blocking, and authorize any new connections."""
         if self.doorkeeper is not None:
             return self._receive_with_owners(self.doorkeeper, limit)
         messages = receive_routed(self._socket, limit, _HELLO_KIND)
@@ -190,14 +195,17 @@ class ZmqClientSocket:
         ]
 
     def _unusual(self, parts: list[bytes], owner: KeyOwner | None = None) -> ClientFrame:
-        """Convert a message with extra parts: either a HELLO with its origin attached, or a malformed message."""
+        """Convert a message that has extra parts to a `ClientFrame`.
+
+        Such a message is either malformed or a HELLO with the sender's connection details attached.
+        """
         if len(parts) != 4:
             return ClientFrame(parts[0], None)
         self.connections.greeted(parts[0], int(parts[2]))
         return ClientFrame(parts[0], parts[1], owner, plain_address(parts[3].decode()))
 
     def _receive_with_owners(self, door: Doorkeeper, limit: int) -> list[ClientFrame]:
-        """Receive through pyzmq, whose frames carry the connection's identity and key."""
+        """Receive messages through pyzmq, which attaches the connection's identity and key to each frame."""
         door.answer()
         messages: list[tuple[bytes, zmq.Frame]] = []
         read = self._socket.recv
@@ -215,19 +223,19 @@ class ZmqClientSocket:
     def _with_owner(
         self, door: Doorkeeper, routing_id: bytes, part: zmq.Frame
     ) -> ClientFrame | None:
-        """Convert a message from an encrypted connection, or return None if it must be ignored."""
+        """Convert a message from an encrypted connection to a `ClientFrame`, or return None to ignore it."""
         if part.more:
             return ClientFrame(routing_id, None)
         frame, mark, marks = part.bytes, door.mark_of(part), self.connections.marks
         if marks.get(routing_id, mark) != mark:
-            # Another connection has claimed the routing id of one that has closed.
+            # The routing id of a closed connection has been taken over by another connection.
             self.connections.closing.setdefault(routing_id, False)
             return None
         if frame[2:3] != _HELLO:
             return ClientFrame(routing_id, frame)
         owner = door.owner_of(mark)
         if owner is None:
-            # Ignore the message. The client gets the reason when it retries the handshake.
+            # Ignore the message. The client will find out why it was rejected when it retries the handshake.
             return None
         marks[routing_id] = mark
         return self._unusual([routing_id, frame, *origin_of(part)], owner)
@@ -240,7 +248,7 @@ class ZmqClientSocket:
         return bool(self.connections.closing)
 
     def _discard_rest(self) -> None:
-        """Read the remaining frames of a message that has too many."""
+        """Discard the remainder of a message that has too many frames."""
         while self._socket.getsockopt(zmq.RCVMORE):
             self._socket.recv(_NOBLOCK)
 

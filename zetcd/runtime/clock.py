@@ -1,7 +1,7 @@
-"""The clock of the actors.
+"""The clock that actors use to measure time.
 
-All decisions use monotonic time, so that stepping the system clock cannot expire a lease or start an election. Wall
-time is only for display.
+All decisions are based on monotonic time, so a jump in the system clock cannot expire a lease or trigger an election.
+Wall-clock time is used only for display.
 """
 
 from __future__ import annotations
@@ -15,15 +15,15 @@ class Clock(Protocol):
     """A source of time."""
 
     def now(self) -> float:
-        """Return monotonic seconds; comparable only within one boot of one machine."""
+        """Return the monotonic time in seconds. Values are not comparable across machines or reboots."""
         ...
 
     def worked(self) -> float:
-        """Return the processor seconds that this thread has used."""
+        """Return the CPU time used by this thread, in seconds."""
         ...
 
     def waited(self) -> float:
-        """Return the seconds that this thread has spent waiting for a CPU core."""
+        """Return the time that this thread has spent waiting for a CPU, in seconds."""
         ...
 
 
@@ -39,7 +39,7 @@ class SystemClock:
         return thread_time()
 
     def waited(self) -> float:
-        """Return the waiting time that the scheduler has recorded, or 0 if the kernel does not report it."""
+        """Return this thread's run queue wait time in seconds, or 0 if the kernel does not report it."""
         try:
             return int(Path("/proc/thread-self/schedstat").read_bytes().split()[1]) / 1e9
         except (OSError, IndexError, ValueError):

@@ -1,11 +1,12 @@
-"""Delays new connections while a ZeroMQ socket's queues use too much memory.
+"""Delays new connections while a ZeroMQ socket's queues are using too much memory.
 
-libzmq bounds each connection's queue, but keeps the queue of a closed connection until it is read. A sender that
-repeatedly connects, fills its queue and disconnects could therefore use unlimited memory. libzmq does not report queue
-sizes, so this module checks whether the process keeps growing while its socket is never empty.
+libzmq limits the size of each connection's queue, but retains a closed connection's queue until it has been read. A
+sender could therefore consume unlimited memory by repeatedly connecting, filling its queue and disconnecting. Because
+libzmq does not report queue sizes, this module instead checks whether memory usage keeps growing while the socket has a
+continuous backlog.
 
-While that is the case, a socket filter drops the first packet of each new connection, as a full accept queue would, and
-the client retries. Existing connections are served as before.
+While memory usage is too high, a socket filter drops the first packet of each new connection, just as a full accept
+queue would, and the client retries. Existing connections are not affected.
 """
 
 from __future__ import annotations
@@ -23,9 +24,9 @@ import structlog
 
 from zetcd.runtime.processes.process import trim_heap
 
-#: How much the process's memory may grow during a continuous backlog before new connections are delayed.
+#: New connections are delayed if memory usage grows by more than this while the socket has a continuous backlog.
 GROWTH_BYTES_MAX: Final = 128 * 1024 * 1024
-#: The number of frames between two memory measurements.
+#: The number of frames to read between memory measurements.
 _STEP_FRAMES: Final = 4_096
 _SO_ATTACH_FILTER: Final = 26
 _SO_DETACH_FILTER: Final = 27
@@ -34,7 +35,7 @@ _DROP_SYN: Final = ((0x30, 0, 0, 13), (0x45, 0, 1, 0x02), (0x06, 0, 0, 0), (0x06
 
 
 class FloodGate:
-    """Guards the TCP listeners of a process, all of which belong to one ZeroMQ socket."""
+    """Throttles new connections on a process's TCP listeners, all of which belong to a single ZeroMQ socket."""
 
     def __init__(self, growth_bytes_max: int = GROWTH_BYTES_MAX) -> None:
         self._growth_bytes_max = growth_bytes_max
@@ -43,11 +44,11 @@ class FloodGate:
         self._first_bytes = 0
         self.is_closed = False
         self._listeners: list[int] = []
-        #: A warning is logged only once for each backlog.
+        #: Whether a warning has already been logged for the current backlog.
         self._has_warned = False
 
     def note_read(self, count: int, limit: int) -> None:
-        """Record a read of ``count`` frames. A count below ``limit`` means that the socket is empty."""
+        """Record that ``count`` frames were read. Reading fewer than ``limit`` means that the socket is drained."""
         if count < limit:
             self.frames = self._first_bytes = 0
             self._has_warned = False
@@ -57,7 +58,8 @@ class FloodGate:
             return
         before, self.frames = self.frames, self.frames + count
         if before // _STEP_FRAMES != self.frames // _STEP_FRAMES:
-            # This fails if the process is out of descriptors, but then it accepts no connections anyway.
+            # The measurement fails if the process is out of file descriptors, but in that case it cannot accept
+            # connections anyway.
             with suppress(OSError):
                 self._measure()
 
@@ -91,7 +93,10 @@ class FloodGate:
 
 @contextmanager
 def _borrowed(descriptor: int) -> Iterator[socket.socket]:
-    """Wrap a descriptor of libzmq as a socket without closing it; raise `OSError` if it is not a socket."""
+    """Wrap a libzmq file descriptor in a socket object without taking ownership of it.
+
+    Raise `OSError` if the descriptor is not a socket.
+    """
     borrowed = socket.socket(fileno=descriptor)
     try:
         yield borrowed
@@ -100,7 +105,7 @@ def _borrowed(descriptor: int) -> Iterator[socket.socket]:
 
 
 def _listeners() -> Iterator[int]:
-    """Yield the descriptors on which this process accepts TCP connections."""
+    """Yield the file descriptors of this process's listening TCP sockets."""
     for path in Path("/proc/self/fd").iterdir():
         with suppress(OSError), _borrowed(int(path.name)) as each:
             is_tcp = each.family in (socket.AF_INET, socket.AF_INET6)

@@ -1,7 +1,8 @@
-"""Signs and verifies JSON web tokens with the keys in the files that ``auth-token`` names.
+"""Signs and verifies JSON web tokens using the key files specified by ``auth-token``.
 
-The files are reloaded when they change, and the public key file may hold several keys. To rotate a key pair, add
-the new public key on every member, replace the private key, and remove the old public key one TTL later.
+The key files are reloaded when they change, and the public key file may contain multiple keys. To rotate a key pair,
+add the new public key on every member, replace the private key, wait for one token TTL, and then remove the old public
+key.
 
 This module loads additional libraries, so it is imported only if JSON web tokens are configured.
 """
@@ -30,16 +31,16 @@ from zetcd.errors import InvalidAuthToken, TokensVerifyOnly
 from zetcd.messages.auth import AuthState
 from zetcd.runtime.tls.contexts import WatchedFiles
 
-#: Maximum length of a token.
+#: The maximum length of a token, in characters.
 TOKEN_CHARS_MAX: Final = 8_192
-#: The interval at which a token is verified again, because its key may have been withdrawn.
+#: How often a token is reverified in case its key has been revoked.
 RECHECK_SECONDS: Final = 10.0
 
 PrivateKey = rsa.RSAPrivateKey | ec.EllipticCurvePrivateKey | ed25519.Ed25519PrivateKey
 PublicKey = rsa.RSAPublicKey | ec.EllipticCurvePublicKey | ed25519.Ed25519PublicKey
 
 _PEM: Final = re.compile(rb"-----BEGIN ([A-Z0-9 ]+)-----.+?-----END \1-----", re.DOTALL)
-#: Key types by the first letters of a signing method. HS* uses a secret instead.
+#: The key types for each signing method prefix. The HS* methods use a shared secret instead.
 _KINDS: Final[dict[str, tuple[type[PrivateKey], type[PublicKey]]]] = {
     "RS": (rsa.RSAPrivateKey, rsa.RSAPublicKey),
     "PS": (rsa.RSAPrivateKey, rsa.RSAPublicKey),
@@ -54,14 +55,14 @@ _HASHES: Final = {
 
 
 class _Secret(HMACAlgorithm):
-    """Accepts any file as an HMAC secret, as etcd does, even one that looks like a public key."""
+    """An HMAC algorithm that, like etcd, accepts any file as the secret, even if it looks like a public key."""
 
     def prepare_key(self, key: str | bytes) -> bytes:
         return key if isinstance(key, bytes) else key.encode()
 
 
 class Keys(NamedTuple):
-    """The keys that sign and verify tokens."""
+    """The keys used to sign and verify tokens."""
 
     #: The signing key, or None if this member can only verify tokens.
     signing: PrivateKey | bytes | None
@@ -69,11 +70,12 @@ class Keys(NamedTuple):
 
 
 def read_keys(options: JwtOptions) -> Keys:
-    """Return the keys in the files.
+    """Load the keys from the configured files.
 
     Raises:
         OSError: a file cannot be read.
-        ValueError: a key is invalid. The message is etcd's or the library's, and never contains key material.
+        ValueError: a key is invalid. The message matches etcd's or comes from the cryptography library, and never
+            contains key material.
     """
     method = options.sign_method
     if method in _HASHES:
@@ -100,7 +102,7 @@ def _private_key(path: str, kind: type[PrivateKey]) -> PrivateKey:
         raise ValueError(f"priv-key: {error}") from None
     if isinstance(key, kind):
         return key
-    raise ValueError("priv-key is for another sign-method")
+    raise ValueError("priv-key is the wrong type of key for the configured sign-method")
 
 
 def _public_keys(path: str, kind: type[PublicKey]) -> tuple[PublicKey, ...]:
@@ -110,9 +112,9 @@ def _public_keys(path: str, kind: type[PublicKey]) -> tuple[PublicKey, ...]:
         raise ValueError(f"pub-key: {error}") from None
     keys = tuple(key for key in found if isinstance(key, kind))
     if not found:
-        raise ValueError("auth: missing key data: pub-key has no public key")
+        raise ValueError("auth: missing key data: pub-key does not contain a public key")
     if len(keys) < len(found):
-        raise ValueError("pub-key is for another sign-method")
+        raise ValueError("pub-key is the wrong type of key for the configured sign-method")
     return keys
 
 
@@ -126,7 +128,7 @@ class JwtTokens:
     """Implements `zetcd.core.auth.tokens.Tokens`."""
 
     def __init__(self, options: JwtOptions, wall_seconds: Callable[[], int]) -> None:
-        """Read the keys. Raises the same errors as `read_keys`."""
+        """Load the keys. This raises the same exceptions as `read_keys`."""
         self._options = options
         self._method = options.sign_method
         self._wall_seconds = wall_seconds
@@ -141,18 +143,23 @@ class JwtTokens:
         self._check_keys(self._keys)
 
     def _check_keys(self, keys: Keys) -> None:
-        """Refuse keys that do not suit the signing method, such as those on the wrong curve. Warn of short keys."""
+        """Reject keys that are incompatible with the signing method, such as keys on the wrong curve.
+
+        Log a warning if a key is too short.
+        """
         algorithm = self._signer.get_algorithm_by_name(self._method)
         for key in keys.checking:
             try:
                 weakness = algorithm.check_key_length(algorithm.prepare_key(key))
             except PyJWTError as error:
-                raise ValueError(f"a key is not for {self._method}: {error}") from None
+                raise ValueError(
+                    f"one of the keys cannot be used with {self._method}: {error}"
+                ) from None
             if weakness:
                 structlog.get_logger().warning("tokens have a weak key", reason=weakness)
 
     def follow_files(self) -> None:
-        """Read the keys again if the files have changed; a background thread calls this."""
+        """Reload the keys if the files have changed. This is called from a background thread."""
         if not self._files.have_changed():
             return
         before, log = self._keys, structlog.get_logger()
@@ -160,7 +167,8 @@ class JwtTokens:
             keys = read_keys(self._options)
             self._check_keys(keys)
         except (OSError, ValueError) as error:
-            # A file may be half written, or only one key may have been replaced so far. Retry at the next change.
+            # A file may be partially written, or only one of the keys may have been replaced so far. Try again the next
+            # time the files change.
             log.warning("keys of tokens cannot be used, the old ones stay", error=str(error))
         else:
             self._keys = keys
@@ -174,11 +182,15 @@ class JwtTokens:
         return self._signer.encode(claims, self._keys.signing, self._method)
 
     def read(self, text: str, records: Records) -> Proof | None:
-        """See `Tokens.read`. A later password change is detected when the user's permissions are checked."""
+        """See `Tokens.read`.
+
+        If the password has changed since the token was issued, this is detected when the user's permissions are
+        checked.
+        """
         now = self._wall_seconds()
         claims = self._verified(text)
         if claims is None:
-            raise InvalidAuthToken("it is malformed, or signed by no known key")
+            raise InvalidAuthToken("the token is malformed or was not signed with a known key")
         caller, expires_at = check_claims(claims, self._options, now)
         return Proof(caller, min(expires_at, now + RECHECK_SECONDS))
 
@@ -189,7 +201,7 @@ class JwtTokens:
         return user_in(self._verified(text) or b"")
 
     def _verified(self, text: str) -> bytes | None:
-        """Return the claims of a token that one of the keys has signed."""
+        """Return a token's claims if it was signed with a known key, and None otherwise."""
         if len(text) > TOKEN_CHARS_MAX or not text.isascii():
             return None
         for key in self._keys.checking:
@@ -198,11 +210,12 @@ class JwtTokens:
             except InvalidSignatureError:
                 continue
             except (PyJWTError, ValueError, TypeError, RecursionError):
-                # PyJWT parses the header before verifying it, and does not wrap all parsing errors.
+                # PyJWT parses the header before verifying the signature, and some parsing errors are not wrapped in its
+                # own exception type.
                 return None
             return claims
         return None
 
 
-# PyJWT would warn for each token, and `_check_keys` has already warned once.
+# Suppress PyJWT's per-token warning about short keys, because `_check_keys` already logs one.
 warnings.filterwarnings("ignore", category=InsecureKeyLengthWarning)

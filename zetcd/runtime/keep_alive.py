@@ -1,7 +1,7 @@
-"""Configures TCP keep-alive, which a member enables on all of its connections.
+"""Configures TCP keep-alive for all of a member's connections.
 
-The probes keep firewalls and NAT from forgetting a quiet connection, and free the connections of machines
-that have vanished. Accepted connections inherit the options of their listener.
+Keep-alive probes prevent firewalls and NAT devices from dropping idle connections, and allow connections to dead hosts
+to be closed. Accepted connections inherit these options from their listener.
 """
 
 from __future__ import annotations
@@ -16,7 +16,7 @@ PROBES: Final = 9
 
 
 def keep_alive(connection: socket.socket) -> None:
-    """Turn keep-alive on for a TCP connection or listener."""
+    """Enable keep-alive on a TCP connection or listener."""
     connection.setsockopt(socket.SOL_SOCKET, socket.SO_KEEPALIVE, 1)
     connection.setsockopt(socket.IPPROTO_TCP, socket.TCP_KEEPIDLE, IDLE_SECONDS)
     connection.setsockopt(socket.IPPROTO_TCP, socket.TCP_KEEPINTVL, IDLE_SECONDS)

@@ -1,4 +1,7 @@
-"""Asks the kernel whether a process can accept clients, without a test connection that would be counted or logged."""
+"""Checks whether a process can accept client connections.
+
+The checks query the kernel, because a test connection would show up in metrics and logs.
+"""
 
 from __future__ import annotations
 
@@ -11,41 +14,41 @@ from contextlib import suppress
 from pathlib import Path
 from typing import Final
 
-#: Two fields of a listener's ``tcp_info``: the length of the accept queue, and its limit.
+#: The layout used to extract the current and maximum accept queue lengths from a listener's ``tcp_info``.
 _QUEUE: Final = struct.Struct("24xII")
 
 
 def descriptor_problem() -> str:
-    """Return why this process cannot open one more socket, or an empty string if it can."""
+    """Return the reason that this process cannot open another socket, or an empty string if it can."""
     try:
         os.close(os.eventfd(0, os.EFD_CLOEXEC))
     except OSError as error:
         if error.errno in (errno.EMFILE, errno.ENFILE):
-            return "it has no file descriptor left"
+            return "it has run out of file descriptors"
     return ""
 
 
 def file_problem(paths: Iterable[str]) -> str:
-    """Return why a Unix socket at one of ``paths`` is unreachable, or an empty string if all are reachable."""
+    """Return an error message if any Unix socket in ``paths`` is unreachable, and an empty string otherwise."""
     try:
         is_there = all(Path(each).is_socket() for each in paths)
     except OSError:
         is_there = False
-    return "" if is_there else "the file of its unix socket is gone"
+    return "" if is_there else "its Unix socket file is missing"
 
 
 def listener_problem(listener: socket.socket) -> str:
-    """Return why clients cannot connect to a listener, or an empty string if no problem is known."""
+    """Return the reason that clients cannot connect to a listener, or an empty string if none is known."""
     if listener.family == socket.AF_UNIX:
         name = listener.getsockname()
-        # An abstract socket's name is of type bytes, and has no file to check.
+        # A name of type bytes indicates an abstract socket, which has no file to check.
         return file_problem([name] if isinstance(name, str) else [])
     # A sandbox may not support this query.
     with suppress(OSError, struct.error):
         if not listener.getsockopt(socket.SOL_SOCKET, socket.SO_ACCEPTCONN):
-            return "its socket does not listen"
+            return "its socket is not listening"
         info = listener.getsockopt(socket.IPPROTO_TCP, socket.TCP_INFO, _QUEUE.size)
         waiting, waiting_max = _QUEUE.unpack(info)
         if 0 < waiting_max < waiting:
-            return "its queue of connections is full"
+            return "its accept queue is full"
     return ""

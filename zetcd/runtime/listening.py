@@ -1,6 +1,7 @@
 """Maps listen URLs to socket addresses, and checks before startup that they can be bound.
 
-As in etcd, ``0.0.0.0`` and ``[::]`` both mean all IPv4 addresses, and all IPv6 addresses if IPv6 is available.
+As in etcd, ``0.0.0.0`` and ``[::]`` are equivalent. Both listen on all IPv4 addresses and, if IPv6 is available, on all
+IPv6 addresses.
 """
 
 from __future__ import annotations
@@ -19,11 +20,12 @@ from zetcd.config.urls import decoded_host, names_file, socket_path
 from zetcd.errors import ConfigError, PortInUse, Problem
 from zetcd.runtime.keep_alive import keep_alive
 
-#: How long to wait for a port. The kernel needs a moment to end the actors of a killed supervisor.
+#: How long to wait for a port to become free. After a supervisor is killed, the kernel takes a moment to terminate its
+#: actors.
 PORT_PATIENCE_SECONDS: Final = 1.0
-#: The limit on one connection's unread frames in a ZeroMQ socket, beyond which TCP slows that sender down. libzmq 4.3.5
-#: aborts if a connection breaks while its queue is full and a ZMTP PING is pending, so the limit is far above the
-#: number of frames that the protocols allow in flight.
+#: The maximum number of unread frames per connection in a ZeroMQ socket. Beyond this limit, TCP backpressure slows the
+#: sender down. libzmq 4.3.5 aborts if a connection breaks while its queue is full and a ZMTP PING is pending, so the
+#: limit is set far above the number of frames that the protocols allow in flight.
 UNREAD_FRAMES_MAX: Final = 32_768
 _PAUSE_SECONDS: Final = 0.02
 _ANY_IPV4: Final = "0.0.0.0"  # noqa: S104 - only where a URL asks for it
@@ -31,7 +33,7 @@ _ANY_IPV6: Final = "::"
 
 
 def _bound_host(host: str) -> str:
-    """Return the address that is bound for the host of a listen URL."""
+    """Return the address to bind for the host in a listen URL."""
     if host not in (_ANY_IPV4, _ANY_IPV6):
         return host
     try:
@@ -43,7 +45,10 @@ def _bound_host(host: str) -> str:
 
 
 def listening_socket(host: str, port: int) -> tuple[socket.socket, tuple[object, ...]]:
-    """Return a socket for a listen URL, and the address to bind. See `socket_address` for errors."""
+    """Return a socket for a listen URL and the address to bind it to.
+
+    This raises the same exceptions as `socket_address`.
+    """
     family, where = socket_address(_bound_host(host), port)
     listener = socket.socket(family, socket.SOCK_STREAM)
     # Like libzmq, allow binding while an earlier process's connections are in TIME_WAIT.
@@ -70,16 +75,17 @@ def check_listen_urls(
     patience_seconds: float = PORT_PATIENCE_SECONDS,
     pause: Callable[[float], None] = time.sleep,
 ) -> None:
-    """Check that each URL can be bound, and release it again.
+    """Check that each URL is available by briefly binding it.
 
     Args:
-        urls: pairs of a setting's key and a URL ``scheme://host:port``, or one that names a file.
+        urls: pairs of setting name and URL. Each URL either has the form ``scheme://host:port`` or refers to a socket
+            file.
         patience_seconds: the total time to wait for the ports to become free.
-        pause: waits that many seconds.
+        pause: a function that sleeps for the given number of seconds.
 
     Raises:
-        PortInUse: another process listens there.
-        ConfigError: this machine cannot listen there at all.
+        PortInUse: another process is already listening on one of the addresses.
+        ConfigError: one of the addresses cannot be used on this machine.
     """
     attempts = 1 + int(patience_seconds / _PAUSE_SECONDS)
     for key, url in urls:
@@ -106,7 +112,10 @@ def _try_bind(url: str) -> OSError | None:
 
 
 def _try_directory(directory: Path) -> OSError | None:
-    """Return why no socket can be created in ``directory``. An existing socket file is replaced later."""
+    """Return the error that would prevent a socket from being created in ``directory``, if any.
+
+    An existing socket file is not an error, because it will be replaced.
+    """
     number = errno.EACCES if directory.is_dir() else errno.ENOENT
     if os.access(directory, os.W_OK | os.X_OK, effective_ids=True):
         return None
@@ -115,10 +124,10 @@ def _try_directory(directory: Path) -> OSError | None:
 
 def _unusable(key: str, url: str, error: OSError) -> ConfigError:
     why, advice = (
-        f"this machine cannot listen there: {error.strerror}",
-        "use an address of this machine",
+        f"this machine cannot listen on that address: {error.strerror}",
+        "use one of this machine's addresses",
     )
     if names_file(url):
-        why = f"no socket can be created in {error.filename}: {error.strerror}"
-        advice = f"create the directory, and let user {os.geteuid()} write there"
+        why = f"cannot create a socket in {error.filename}: {error.strerror}"
+        advice = f"create the directory and make it writable by user {os.geteuid()}"
     return ConfigError(problems=[Problem(key, f'"{url}"', why, advice)])

@@ -1,17 +1,18 @@
-"""Carries messages between a node's actors, in order and with bounded queues.
+"""Delivers messages between a node's actors in order, using bounded queues.
 
-Messages for a dead incarnation of an actor are dropped.
+Messages addressed to a previous incarnation of an actor are dropped.
 
-Every actor owns one inbox. A message travels in an envelope of 12 bytes that names the sender (role,
-instance, incarnation) and the incarnation of the receiver it is meant for:
+Every actor has one inbox. Each message is prefixed with a 12-byte envelope that identifies the sender (role, instance
+and incarnation) and the incarnation of the intended receiver:
 
     role(1) instance(1) reserved(2) sender incarnation(4) receiver incarnation(4) | MessagePack body
 
 Invariants
-    - Between two live incarnations, messages arrive in order and none is lost.
-    - A message sent to or by an incarnation that is gone is dropped on arrival. Only `Hello` may be
-      addressed to an incarnation not yet known (0); it tells each side the other's incarnation.
-    - While a pipe is full, messages wait in a bounded outbox. A full outbox refuses new ones.
+    - As long as both incarnations are running, messages between them are delivered in order and are never lost.
+    - A message to or from a previous incarnation is dropped on arrival. Only `Hello` may be addressed to an unknown
+      incarnation (0), because actors use it to learn each other's incarnation.
+    - When a pipe is full, messages are queued in a bounded outbox. When the outbox is also full, new messages are
+      rejected.
 """
 
 from __future__ import annotations
@@ -32,9 +33,11 @@ from zetcd.runtime.sockets.pipes import open_pipes
 _ENVELOPE: Final = struct.Struct(">BBHII")
 _ENVELOPE_BYTES: Final[int] = _ENVELOPE.size
 _HELLO_BODY: Final = encode(Hello())
-#: The limit on messages queued for one receiver in addition to its pipe. Beyond it, the receiver counts as stuck.
+#: The maximum number of messages to queue for a receiver whose pipe is full. A receiver that exceeds this limit is
+#: considered stuck.
 OUTBOX_MESSAGES_MAX: Final = 20_000
-#: The capacity of a pipe in each direction. A whole batch is one message, so this absorbs a stall of several minutes.
+#: The number of messages that a pipe can hold in each direction. An entire batch is sent as one message, so this is
+#: enough to absorb a stall of several minutes.
 PIPE_MESSAGES_MAX: Final = 4_096
 
 
@@ -50,10 +53,10 @@ class Address(NamedTuple):
 
 
 class Received(NamedTuple):
-    """A message and who sent it."""
+    """A received message and its sender."""
 
     sender: Address
-    #: Incarnation of the sender.
+    #: The sender's incarnation.
     incarnation: int
     message: Message
 
@@ -63,7 +66,8 @@ class Mailbox(Protocol):
 
     address: Address
     incarnation: int
-    #: Whether `receive` stopped at its limit. If so, more messages may be waiting, and poll will not signal them.
+    #: Whether the last `receive` call reached its limit. If so, there may be more messages that polling will not
+    #: report.
     has_more: bool
 
     def send(self, to: Address, message: Message) -> bool:
@@ -75,15 +79,18 @@ class Mailbox(Protocol):
         ...
 
     def receive(self, limit: int) -> list[Received]:
-        """Return at most ``limit`` messages without waiting. Each new incarnation yields exactly one `Hello`."""
+        """Return up to ``limit`` messages without blocking.
+
+        Exactly one `Hello` is returned for each new incarnation of a neighbour.
+        """
         ...
 
     def flush(self) -> None:
-        """Retry the messages that were queued because a pipe was full."""
+        """Try to send any messages that were queued because a pipe was full."""
         ...
 
     def backlog(self, to: Address) -> int:
-        """Return how many messages wait for ``to`` because its pipe is full."""
+        """Return the number of messages that are queued for ``to`` because its pipe is full."""
         ...
 
     def has_backlog(self) -> bool:
@@ -126,14 +133,15 @@ class ZmqMailbox:
         decoder: UnionDecoder,
         context: zmq.Context[zmq.Socket[bytes]],
     ) -> None:
-        """Bind the inbox of ``address`` in ``directory`` and greet every neighbour.
+        """Bind the inbox for ``address`` in ``directory``, and send `Hello` to every neighbour.
 
         Args:
             directory: the node's runtime directory, mode 0700.
             address: this actor's address.
-            incarnation: number of this process, larger than that of every earlier one of this node.
-            neighbours: the actors this one talks to.
-            decoder: decodes the union of messages this actor may receive.
+            incarnation: this process's incarnation number, which is higher than that of any earlier process on this
+                node.
+            neighbours: the actors that this actor exchanges messages with.
+            decoder: a decoder for all message types that this actor can receive.
             context: the process's ZeroMQ context.
         """
         assert incarnation > 0
@@ -143,9 +151,9 @@ class ZmqMailbox:
         self._decode: Callable[[bytes | memoryview], Message] = decoder.decode
         self._pipes = open_pipes(socket_path(directory, address), PIPE_MESSAGES_MAX, context)
         self._neighbours: dict[Address, _Neighbour] = {}
-        #: The running neighbours, keyed by the envelope that their messages to this process carry.
+        #: The running neighbours, keyed by the envelope that they use when sending to this process.
         self._senders: dict[bytes, _Neighbour] = {}
-        #: Whether any outbox may hold messages.
+        #: Whether any outbox might contain messages.
         self._has_backlog = False
         for neighbour in neighbours:
             pipe = self._pipes.connect(socket_path(directory, neighbour))
@@ -169,7 +177,7 @@ class ZmqMailbox:
         return self.send_encoded(to, encode(message))
 
     def send_encoded(self, to: Address, body: bytes) -> bool:
-        """Send an already encoded message; same result as `send`."""
+        """Send a message that is already encoded. The return value is the same as for `send`."""
         neighbour = self._neighbours[to]
         if neighbour.incarnation == 0 or len(neighbour.outbox) >= OUTBOX_MESSAGES_MAX:
             return False
@@ -198,13 +206,13 @@ class ZmqMailbox:
     def incarnation_of(self, neighbour: Address) -> int:
         """Return an actor's incarnation, or 0 if it has not sent `Hello` or is not a neighbour.
 
-        The log and the peers may refer to actors from an earlier run, when this node had more actors.
+        Log entries and peers may refer to actors that no longer exist if this node previously ran with more actors.
         """
         known = self._neighbours.get(neighbour)
         return 0 if known is None else known.incarnation
 
     def receive(self, limit: int) -> list[Received]:
-        """Return at most ``limit`` messages without waiting."""
+        """Return up to ``limit`` messages without blocking."""
         received: list[Received] = []
         frames = self._pipes.receive(limit)
         for frame in frames:
@@ -213,19 +221,22 @@ class ZmqMailbox:
             if sender is not None:
                 message = self._decode(memoryview(frame)[_ENVELOPE_BYTES:])
                 if type(message) is not Hello:
-                    # Bypass the constructor of `Received`, which would run interpreted code for every message.
+                    # Bypass the `Received` constructor to avoid running interpreted code for every message.
                     fields = (sender.address, sender.incarnation, message)
                     received.append(tuple.__new__(Received, fields))
         self.has_more = len(frames) == limit
         return received
 
     def _identify(self, envelope: bytes, received: list[Received]) -> _Neighbour | None:
-        """Return the sender, or None to drop the message. A new incarnation is recorded and reported as a `Hello`."""
+        """Return the sender of a message, or None if the message should be dropped.
+
+        If the sender has a new incarnation, record it and append a `Hello` to ``received``.
+        """
         role, instance, _, incarnation, meant_for = _ENVELOPE.unpack(envelope)
         sender = Address(ActorRole(role), instance)
         neighbour = self._neighbours.get(sender)
         if neighbour is None:
-            message = f"{self.address} got a message from {sender}, which is not its neighbour"
+            message = f"{self.address} received a message from {sender}, which is not one of its neighbours"
             raise InvariantViolation(message)
         if incarnation < neighbour.incarnation:
             return None
@@ -233,8 +244,8 @@ class ZmqMailbox:
             self._senders.clear()
             neighbour.incarnation = incarnation
             neighbour.envelope = self._envelope(incarnation)
-            # Both the queued messages and the connection belong to the previous incarnation. Until its closure is
-            # noticed, that connection would swallow whatever is sent next.
+            # The queued messages and the connection both belong to the previous incarnation. Anything sent on the old
+            # connection would be silently lost until the disconnect is detected.
             neighbour.outbox.clear()
             self._pipes.reconnect(neighbour.pipe)
             self._greet(sender)

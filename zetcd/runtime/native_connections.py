@@ -1,8 +1,8 @@
-"""Tracks which connection each routing id of the native port belongs to, and when that connection closes.
+"""Maps routing ids on the native port to their connections, and detects when those connections close.
 
-ZeroMQ lets a peer claim any routing id that is free, and delivers no message when a connection closes. Its monitor does
-report the file descriptor, before the routing id becomes free. The session can therefore be ended before another
-connection could receive its responses or events.
+ZeroMQ allows a peer to claim any unused routing id, and does not deliver a message when a connection closes. However,
+the socket monitor reports the closed file descriptor before the routing id can be reused. This allows the session to be
+closed before another connection can receive its responses or events.
 """
 
 from __future__ import annotations
@@ -18,12 +18,12 @@ from zetcd.runtime.sockets.calls import receive
 
 _EVENT: Final = struct.Struct("=HI")
 _DISCONNECTED: Final = int(zmq.EVENT_DISCONNECTED)
-#: The limit on monitor events in one read. The I/O thread produces them more slowly than they are read.
+#: The maximum number of monitor events to read at a time. Events are read faster than the I/O thread can produce them.
 _EVENTS_MAX: Final = 1_024
 
 
 class Connections:
-    """The connections of one ROUTER socket that have sent a HELLO."""
+    """Tracks the connections on a ROUTER socket that have sent a HELLO."""
 
     def __init__(
         self,
@@ -38,22 +38,23 @@ class Connections:
         socket.monitor(endpoint, zmq.EVENT_DISCONNECTED | zmq.EVENT_HANDSHAKE_FAILED_PROTOCOL)
         #: The socket to poll for events.
         self.inbox = context.socket(zmq.PAIR)
-        # With a high-water mark, ZeroMQ's I/O thread would block until this process reads.
+        # Disable the high-water mark, because reaching it would block ZeroMQ's I/O thread until this process reads the
+        # events.
         self.inbox.setsockopt(zmq.RCVHWM, 0)
         self.inbox.connect(endpoint)
         self._by_descriptor: dict[int, set[bytes]] = {}
-        #: For each routing id, the mark that identifies the messages of its encrypted connection.
+        #: Maps each routing id to the tag that ZeroMQ attaches to messages from its encrypted connection.
         self.marks: dict[bytes, str] = {}
-        #: The routing ids of closed connections, each mapped to whether all its messages have been read.
+        #: Maps the routing id of each closed connection to whether all of its messages have been read.
         self.closing: dict[bytes, bool] = {}
 
     def follow(self, *, is_drained: bool) -> None:
         """Read the monitor's events.
 
-        Call this after each socket read, before calling `greeted` for the messages that were read.
+        Call this method after each socket read, and before passing any of the new messages to `greeted`.
 
         Args:
-            is_drained: Whether that read left the socket empty.
+            is_drained: Whether the most recent read emptied the socket.
         """
         if is_drained and self.closing:
             self.closing = dict.fromkeys(self.closing, True)
@@ -71,7 +72,7 @@ class Connections:
         self._by_descriptor.setdefault(descriptor, set()).add(routing_id)
 
     def take_closed(self) -> list[bytes]:
-        """Return and forget the routing ids whose connections have closed and have no unread messages."""
+        """Remove and return the routing ids of closed connections that have no unread messages."""
         closed = [routing_id for routing_id, is_read in self.closing.items() if is_read]
         for routing_id in closed:
             del self.closing[routing_id]
@@ -79,7 +80,7 @@ class Connections:
         return closed
 
     def close(self) -> None:
-        """Stop monitoring; must come before the monitored socket is closed."""
-        # Disable the monitor first, or ZeroMQ's I/O thread would wait for a reader of its events.
+        """Stop monitoring. This must be called before the monitored socket is closed."""
+        # Disable the monitor first. Otherwise, ZeroMQ's I/O thread would block waiting for its events to be read.
         self._socket.disable_monitor()
         self.inbox.close(0)

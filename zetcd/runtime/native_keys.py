@@ -1,12 +1,14 @@
-"""Decides who may connect to an encrypted native port, by answering ZeroMQ's ZAP requests from key files.
+"""Authenticates clients on the encrypted native port by checking ZeroMQ ZAP requests against key files.
 
-ZeroMQ sends a ZAP request (RFC 27) with the key of each connecting client, and keeps serving other clients until it is
-answered. The gateway's loop answers a few requests in each turn, from a table in memory.
+For each new connection, ZeroMQ sends a ZAP request (RFC 27) containing the client's key, and continues to serve other
+clients while it waits for the response. The gateway handles a few of these requests per event loop iteration, using an
+in-memory table.
 
 Invariants
-    - Nothing here waits, except `NativeKeys.follow_files`, which a background thread calls.
-    - If a file is unusable, the previous keys stay in effect.
-    - A key is withdrawn only if it is missing in two consecutive polls, since a rewrite briefly empties the file.
+    - Nothing in this module blocks except `NativeKeys.follow_files`, which runs in a background thread.
+    - If a key file is unreadable or invalid, the previous keys remain in effect.
+    - A key is revoked only if it is missing in two consecutive polls, because the file is briefly empty while it is
+      being rewritten.
 """
 
 from __future__ import annotations
@@ -30,47 +32,49 @@ from zetcd.runtime.sockets.pyzmq_calls import has_input
 from zetcd.runtime.tls.contexts import WatchedFiles
 from zetcd.telemetry.rate_limited_log import RateLimitedLog
 
-#: The endpoint of ZAP requests, which all sockets of a context share.
+#: The ZAP endpoint, which is shared by all sockets in a context.
 _ENDPOINT: Final = "inproc://zeromq.zap.01"
-#: Maximum number of ZAP requests that one turn answers.
+#: The maximum number of ZAP requests to handle per event loop iteration.
 _ANSWERS_PER_TURN_MAX: Final = 64
 _VERSION: Final = b"1.0"
 _REASONS: Final = {
-    int(zmq.PROTOCOL_ERROR_ZMTP_MECHANISM_MISMATCH): "it does not encrypt",
-    int(zmq.PROTOCOL_ERROR_ZMTP_CRYPTOGRAPHIC): "it expects another key of this member",
+    int(zmq.PROTOCOL_ERROR_ZMTP_MECHANISM_MISMATCH): "the client is not using encryption",
+    int(
+        zmq.PROTOCOL_ERROR_ZMTP_CRYPTOGRAPHIC
+    ): "the client has the wrong public key for this member",
 }
 _REFUSED: Final = "a client was refused"
 
 
 class NativeKeys:
-    """The key of this member, and those of its clients."""
+    """This member's key pair and the public keys of its clients."""
 
     def __init__(self, key_file: str, client_keys_file: str) -> None:
-        """Read the files.
+        """Load the key files.
 
         Args:
-            key_file: secret key of this member.
-            client_keys_file: public keys of clients, or "" to admit every client.
+            key_file: the file that contains this member's secret key.
+            client_keys_file: the file that contains the clients' public keys, or "" to accept all clients.
 
         Raises:
-            ConfigError: a file cannot be used.
+            ConfigError: a key file is unreadable or invalid.
         """
         self._client_keys_file = client_keys_file
         with _naming("native-key-file"):
             self.pair = read_pair(key_file)
         with _naming("native-client-keys-file"):
             self._clients = read_public(client_keys_file) if client_keys_file else None
-        #: The keys that the file listed at the last poll.
+        #: The client keys that were in the file when it was last polled.
         self._listed = self._clients or {}
         self._key_file = WatchedFiles((key_file,))
         self._client_files = WatchedFiles((client_keys_file,) if client_keys_file else ())
         #: The keys that were removed or reassigned to another user since the last `take_withdrawn`.
         self._withdrawn: deque[bytes] = deque()
-        #: Whether the key file now holds a different key than `pair`.
+        #: Whether the key in the key file no longer matches `pair`.
         self.is_outdated = False
 
     def follow_files(self) -> None:
-        """Read the files again if they have changed."""
+        """Reload the key files if they have changed."""
         log = structlog.get_logger()
         try:
             if self._client_files.have_changed():
@@ -82,22 +86,23 @@ class NativeKeys:
             if self._key_file.have_changed():
                 self.is_outdated = read_pair(*self._key_file.paths).public != self.pair.public
         except UnusableKeys as error:
-            # The file may be half written. It is read again when it next changes.
+            # The file may be only partially written. It will be reloaded the next time it changes.
             log.warning("keys cannot be used, the old ones stay", error=str(error))
 
     def _admit(self, clients: dict[bytes, str]) -> None:
-        """Admit exactly these keys from now on, and withdraw all others."""
+        """Replace the allowed client keys, revoking any that were removed or reassigned to another user."""
         before, self._clients = self._clients or {}, clients
         self._withdrawn.extend(key for key, name in before.items() if clients.get(key) != name)
 
     def take_withdrawn(self) -> set[bytes]:
-        """Return and forget the withdrawn keys, whose connections must be closed."""
+        """Return the keys revoked since the previous call. The caller must close their connections."""
         return {self._withdrawn.popleft() for _ in range(len(self._withdrawn))}
 
     def user_of(self, key: bytes) -> str | None:
         """Return the user who owns a public key.
 
-        The result is "" if the key is allowed but has no user, and None if the key is refused.
+        Return an empty string if the key is allowed but is not associated with a user, or None if the key is not
+        allowed.
         """
         return "" if self._clients is None else self._clients.get(key)
 
@@ -115,7 +120,7 @@ def native_keys(config: Config) -> NativeKeys | None:
     """Return the native port's keys, or None if the port is unencrypted or disabled.
 
     Raises:
-        ConfigError: a file cannot be used.
+        ConfigError: a key file is unreadable or invalid.
     """
     if not config.native_key_file or not config.gateway.native_processes:
         return None
@@ -123,7 +128,7 @@ def native_keys(config: Config) -> NativeKeys | None:
 
 
 class Doorkeeper:
-    """Answers ZeroMQ's ZAP requests about connecting clients. Each process has one."""
+    """Handles ZeroMQ's ZAP requests to authenticate new clients. There is one instance per process."""
 
     def __init__(
         self,
@@ -131,7 +136,7 @@ class Doorkeeper:
         keys: NativeKeys,
         socket: zmq.Socket[bytes],
     ) -> None:
-        """Require an allowed key on all addresses that ``socket`` binds from now on."""
+        """Require clients to present an allowed key on every address that ``socket`` binds after this call."""
         self._keys = keys
         self._warnings = RateLimitedLog()
         #: The socket to poll for ZAP requests.
@@ -141,12 +146,12 @@ class Doorkeeper:
         socket.setsockopt(zmq.CURVE_SERVER, 1)
         socket.setsockopt(zmq.CURVE_SECRETKEY, keys.pair.secret)
         socket.setsockopt(zmq.ZAP_DOMAIN, b"native")
-        # Without this option, ZeroMQ would admit every client while there is no ZAP handler.
+        # Without this option, ZeroMQ would accept all clients whenever no ZAP handler is available.
         socket.setsockopt(zmq.ZAP_ENFORCE_DOMAIN, 1)
         self._connections_count = 0
 
     def answer(self) -> None:
-        """Answer a bounded number of pending ZAP requests."""
+        """Respond to pending ZAP requests, up to a fixed limit per call."""
         now = time.monotonic()
         for _ in range(_ANSWERS_PER_TURN_MAX):
             if not has_input(self.inbox):
@@ -154,8 +159,8 @@ class Doorkeeper:
             self._answer(self.inbox.recv_multipart(zmq.NOBLOCK), now)
 
     def handshake_failed(self, reason: int) -> None:
-        """Log a client whose handshake failed before ZeroMQ sent a ZAP request."""
-        why = _REASONS.get(reason, "it violates the handshake protocol")
+        """Log a client handshake that failed before ZeroMQ sent a ZAP request."""
+        why = _REASONS.get(reason, "the client violated the handshake protocol")
         self._warnings.warn(_REFUSED, why, time.monotonic())
 
     def _answer(self, question: list[bytes], now: float) -> None:
@@ -165,24 +170,24 @@ class Doorkeeper:
         if not is_welcome:
             self._warnings.warn(
                 _REFUSED,
-                "its key is not in native-client-keys-file",
+                "the client's key is not listed in native-client-keys-file",
                 now,
                 client=plain_address(address.decode()),
                 public_key=public.decode(),
             )
         status = (b"200", b"OK") if is_welcome else (b"400", b"unknown key")
-        # ZeroMQ attaches this mark to every message of the connection, and the client cannot forge it.
+        # ZeroMQ attaches this tag to every message received on the connection. The client cannot forge it.
         self._connections_count += 1
         mark = b"%s %d" % (public, self._connections_count)
         self.inbox.send_multipart([_VERSION, request_id, *status, mark, b""], zmq.NOBLOCK)
 
     @staticmethod
     def mark_of(frame: zmq.Frame) -> str:
-        """Return the mark that identifies a frame's connection."""
+        """Return the tag that identifies the connection on which a frame was received."""
         return str(frame.get("User-Id"))
 
     def owner_of(self, mark: str) -> KeyOwner | None:
-        """Return the owner of a connection's key, or None if the key has just been withdrawn."""
+        """Return the owner of a connection's key, or None if the key has just been revoked."""
         public = mark.partition(" ")[0].encode()
         name = self._keys.user_of(public)
         return None if name is None else KeyOwner(public, name)

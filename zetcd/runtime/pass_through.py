@@ -3,7 +3,8 @@
 The proxy uses plain sockets, so that all connections are closed by the time `PassThrough.stop` returns. While the proxy
 is stopped, new connections wait in the listener's accept queue.
 
-Invariant: each direction of a connection buffers at most one read, and stops reading until that data is sent.
+Invariant: in each direction, a connection buffers the data from at most one read, and does not read again until that
+data has been sent.
 """
 
 from __future__ import annotations
@@ -23,12 +24,12 @@ from zetcd.telemetry.rate_limited_log import RateLimitedLog
 _READ_BYTES_MAX: Final = 64 * 1024
 #: The maximum number of connections to accept before yielding to other work.
 _ACCEPTS_AT_ONCE: Final = 64
-#: How long accepting pauses after the process has run out of descriptors.
+#: How long to stop accepting connections after the process runs out of file descriptors.
 _PAUSE_SECONDS: Final = 0.1
 
 
 class PassThrough:
-    """The client connections that a standby's gateway proxies to the source cluster."""
+    """Proxies client connections from a standby's gateway to the source cluster."""
 
     def __init__(
         self,
@@ -37,7 +38,7 @@ class PassThrough:
         target: HostPort,
         connections_max: int,
     ) -> None:
-        """Prepare without accepting yet. The host of ``target`` must be an IP address."""
+        """Set up the proxy without accepting connections yet. The host in ``target`` must be an IP address."""
         self.loop = loop
         self.connections: set[_Connection] = set()
         self.is_passing = False
@@ -85,7 +86,7 @@ class PassThrough:
     def _pass(self, client: socket.socket) -> None:
         if len(self.connections) >= self._connections_max:
             client.close()
-            self.failed("gateway.connections-max is reached")
+            self.failed("the gateway.connections-max limit has been reached")
             return
         try:
             source = socket.socket(self._family)
@@ -102,7 +103,7 @@ class _Connection:
         self._owner = owner
         self._loop = owner.loop
         self._client, self._source = client, source
-        #: The number of directions that are still open.
+        #: How many of the connection's two directions are still open.
         self._open = 2
         owner.connections.add(self)
         for each in (client, source):
@@ -160,7 +161,7 @@ class _Connection:
             self._read(sender, receiver)
 
     def _end(self, sender: socket.socket, receiver: socket.socket) -> None:
-        """Shut down one direction. The other stays open, because a response may still arrive."""
+        """Shut down one direction of the connection. The other remains open because a response may still arrive."""
         self._loop.remove_reader(sender.fileno())
         self._open -= 1
         if self._open:
@@ -178,7 +179,7 @@ class _Connection:
 
 
 def _unsent(receiver: socket.socket, data: bytes) -> bytes:
-    """Send as much as the socket accepts, and return the rest."""
+    """Send as much data as the socket will accept, and return the unsent remainder."""
     try:
         return data[receiver.send(data) :]
     except BlockingIOError:

@@ -1,8 +1,8 @@
-"""The client for the local socket through which the replicator and the standby commands reach their member.
+"""Provides the socket client that the replicator and the standby commands use to talk to the local member.
 
-The socket needs no credentials, because only the member's user can enter the runtime directory. The apply actor binds
-it once the cluster is a standby, has taken part in a cutover, or has a replicator. Each message is one frame that holds
-a `LocalRequest` or a `LocalAnswer`.
+The socket requires no credentials, because the runtime directory is accessible only to the user that the member runs
+as. The apply actor binds the socket if the cluster is a standby, has taken part in a cutover, or has a replicator. Each
+message is a single frame containing a `LocalRequest` or a `LocalAnswer`.
 """
 
 from __future__ import annotations
@@ -40,24 +40,24 @@ def socket_path(config: Config) -> Path:
 
 
 class MemberSocket:
-    """A client for one thread, which sends one request at a time and reconnects automatically."""
+    """A client that sends one request at a time and reconnects automatically. It is not thread-safe."""
 
     def __init__(self, config: Config) -> None:
         self._config = config
         self._socket: zmq.Socket[bytes] | None = None
 
     def ask(self, request: StandbyQuery | StandbyChange, seconds: float = 2.0) -> StandbyStatus:
-        """Send ``request``, and return the member's resulting state.
+        """Send ``request`` and return the member's status after it has handled the request.
 
         Raises:
-            NotConnected: there is no answer within ``seconds``. A change may still be executed.
+            NotConnected: no response arrived within ``seconds``. A requested change may still be applied.
         """
         answer = self._exchange(request, seconds)
         assert isinstance(answer, StandbyStatus)
         return answer
 
     def keys(self, query: KeysQuery, seconds: float = 5.0) -> KeysPage:
-        """Return a page of keys. Raises the same errors as `ask`."""
+        """Return a page of keys. Raise the same errors as `ask`."""
         answer = self._exchange(query, seconds)
         assert isinstance(answer, KeysPage)
         return answer
@@ -71,17 +71,19 @@ class MemberSocket:
                 return _ANSWERS.decode(socket.recv())
         # Disconnect, so that a late response is not mistaken for the response to the next request.
         self.close()
-        raise NotConnected(f"no answer on {socket_path(self._config)} within {seconds:g} s")
+        raise NotConnected(f"no response from {socket_path(self._config)} within {seconds:g} s")
 
     def _connect(self) -> zmq.Socket[bytes]:
         path = socket_path(self._config)
         try:
             path.stat()
         except PermissionError:
-            raise NotConnected(f"no permission to open {path}: run as the member's user") from None
+            raise NotConnected(
+                f"cannot open {path}: permission denied; run this command as the user that runs the member"
+            ) from None
         except OSError:
             raise NotConnected(
-                f"there is no {path}: the member does not run, or is no standby"
+                f"{path} does not exist; the member is either not running or not part of a standby cluster"
             ) from None
         context: zmq.Context[zmq.Socket[bytes]] = zmq.Context.instance()
         socket = self._socket = context.socket(zmq.DEALER)
@@ -90,7 +92,7 @@ class MemberSocket:
         return socket
 
     def close(self) -> None:
-        """Close the connection; the next request opens another."""
+        """Close the connection. The next request reconnects automatically."""
         if self._socket is not None:
             self._socket.close()
             self._socket = None

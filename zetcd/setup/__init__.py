@@ -1,12 +1,16 @@
-"""Sets up the machines of a production cluster: ``zetcd init``, ``join``, ``grant``, ``renew`` and ``rotate``.
+"""Implements the commands for setting up a production cluster.
+
+The commands are ``zetcd init``, ``join``, ``grant``, ``renew`` and ``rotate``.
 
 How it works
-    A machine has two sources of truth: ``config.toml``, which belongs to the administrator once it is written, and
-    ``join.secret``, which holds the cluster's keys. All other files are derived from those two. A command records no
-    progress. It finds its next step from the files and the member list, so it can be killed and run again.
+    Each machine has two sources of truth. ``config.toml`` is generated once and then maintained by the administrator,
+    and ``join.secret`` contains the cluster's keys. All other files are derived from these two. Commands do not record
+    their progress. Instead, they determine the next step from the files on disk and the member list, so they can safely
+    be killed and rerun.
 
 Invariants
-    - A disk key is in the archive, encrypted for the recovery file, before a member gets it.
-    - The member's user can read no authority's key.
-    - No message and no command line holds a secret.
+    - Before a disk key is given to any member, it is stored in the archive, encrypted with the recovery file's public
+      key.
+    - The system user that runs the member cannot read any CA private key.
+    - Secrets never appear in messages or on command lines.
 """

@@ -1,6 +1,7 @@
 """Connects to the cluster as root, with a certificate that exists only in this process's memory.
 
-This lets a command examine the cluster before it writes any file, even if the machine's certificates have expired.
+Using an in-memory certificate allows a command to inspect the cluster before writing any files, even if the machine's
+own certificates have expired.
 """
 
 from __future__ import annotations
@@ -23,7 +24,7 @@ from zetcd.setup.secret import Authority, ClusterSecret, Generation
 
 _CONNECT_SECONDS: Final = 5.0
 _CALL_SECONDS: Final = 10.0
-#: OpenSSL's codes for a certificate that is not valid yet, or has expired.
+#: OpenSSL's error codes for a certificate that is not yet valid or has expired.
 _OUT_OF_TIME: Final = (9, 10)
 
 
@@ -37,7 +38,10 @@ def _memory_file(content: str) -> Iterator[str]:
 
 
 def _temporary_identity(issuer: Authority, subject: authority.Subject) -> str:
-    """Return a certificate and its key. The validity period is copied from the CA, so the local clock is irrelevant."""
+    """Issue a certificate and return it with its private key, in PEM format.
+
+    The validity period is copied from the CA, so it does not depend on the local clock.
+    """
     pair = issuer.pair()
     times = pair.certificate.not_valid_before_utc.timestamp(), authority.expiry(pair.certificate)
     certificate, key = authority.issue(pair, subject, authority.new_key(), *times)
@@ -45,13 +49,16 @@ def _temporary_identity(issuer: Authority, subject: authority.Subject) -> str:
 
 
 def client_authorities(generations: Iterable[Generation]) -> str:
-    """Return the CA certificates that may have signed the server certificate on a member's client port."""
+    """Return the CA certificates for verifying the server certificate on a member's client port."""
     return "".join(each.clients.certificate for each in generations)
 
 
 @contextmanager
 def _root_client(endpoints: Sequence[str], signer: Generation, trusted: str) -> Iterator[Client]:
-    """Yield a client that presents a certificate of ``signer``, and trusts the authorities in ``trusted``."""
+    """Yield a client that logs in as root with a certificate issued by ``signer``.
+
+    The client verifies servers against the CA certificates in ``trusted``.
+    """
     identity = _temporary_identity(signer.clients, authority.Subject("root"))
     with _memory_file(identity) as own, _memory_file(trusted) as ca_file:
         tls = TlsOptions(ca_file=ca_file, cert_file=own, key_file=own)
@@ -62,16 +69,16 @@ def _root_client(endpoints: Sequence[str], signer: Generation, trusted: str) -> 
 
 @contextmanager
 def connected(secret: ClusterSecret) -> Iterator[Client]:
-    """Yield a client that is connected to the cluster's voters; raises `SetupError` with the cause."""
+    """Yield a client connected to the cluster's voting members, or raise `SetupError` if that fails."""
     trusted = client_authorities(secret.generations)
     with _root_client(_voters(secret), secret.presented, trusted) as client:
         yield client
 
 
 def _voters(secret: ClusterSecret) -> list[str]:
-    """Return the client URLs of the voters, from the first endpoint that answers."""
+    """Return the voting members' client URLs, as reported by the first endpoint that responds."""
     trusted, causes = client_authorities(secret.generations), []
-    advice = "If these members are gone, copy join.secret from one that runs."
+    advice = "If these members no longer exist, copy join.secret from a running member."
     for endpoint in secret.endpoints:
         cause = why_unreachable(endpoint, root_context(secret.presented, secret.generations))
         if not cause:
@@ -80,26 +87,29 @@ def _voters(secret: ClusterSecret) -> list[str]:
                     voters = [e for e in client.member_list().members if not e.is_learner]
                     if client.cluster_id == secret.cluster_id:
                         return list(dict.fromkeys([endpoint, *client_urls(voters)]))
-                cause = "it belongs to another cluster, perhaps a restored one"
+                cause = "this endpoint belongs to a different cluster, possibly one restored from a backup"
             except ZetcdError as error:
-                cause = f"it cannot list the members ({error})"
-                advice = "The cluster may have no quorum. On a member, run: zetcdctl status"
+                cause = f"the member list request failed ({error})"
+                advice = "The cluster may have lost quorum. To check, run this on a member: zetcdctl status"
         causes.append(f"\n  {endpoint}: {cause}")
     raise SetupError(
-        f"no member that the secret names can be used:{''.join(causes)}\n{advice}",
+        f"cannot access the cluster through any endpoint listed in the join secret:{''.join(causes)}\n{advice}",
         ExitCode.JOIN,
     )
 
 
 def client_urls(members: Iterable[Member]) -> list[str]:
-    """Return the URLs at which these members serve the etcd API with TLS."""
+    """Return the URLs on which the given members serve the etcd API over TLS."""
     return [url for each in members for url in each.client_urls if url.startswith("https://")]
 
 
 def tls_context(
     issuer: Authority, subject: authority.Subject, trusted: str, protocols: Sequence[str] = ()
 ) -> ssl.SSLContext:
-    """Return a mutual TLS context for ``subject``. It is a server context if the subject has hosts."""
+    """Return a mutual TLS context for ``subject``.
+
+    The result is a server context if the subject lists any hosts, and a client context otherwise.
+    """
     purpose = ssl.Purpose.CLIENT_AUTH if subject.hosts else ssl.Purpose.SERVER_AUTH
     context = ssl.create_default_context(purpose, cadata=trusted)
     context.verify_mode = ssl.CERT_REQUIRED
@@ -110,29 +120,32 @@ def tls_context(
 
 
 def root_context(signer: Generation, trusted: Iterable[Generation]) -> ssl.SSLContext:
-    """Return a context for the members' client ports."""
+    """Return a TLS context for connecting to the members' client ports as root."""
     return tls_context(signer.clients, authority.Subject("root"), client_authorities(trusted))
 
 
 def why_unreachable(url: str, context: ssl.SSLContext) -> str:
-    """Return why ``url`` is unreachable or not trusted by ``context``, or an empty string on success."""
+    """Attempt a TLS connection to ``url``. Return the reason for any failure, or an empty string on success."""
     address = parse_web_address(url)
     try:
         with socket.create_connection((address.host, address.port), _CONNECT_SECONDS) as plain:
             context.wrap_socket(plain, server_hostname=address.host).close()
     except ssl.SSLCertVerificationError as error:
         if error.verify_code in _OUT_OF_TIME:
-            return f"{error.verify_message} by this machine's clock. Compare the clocks"
+            return f"{error.verify_message} according to this machine's clock. Check the clocks on both machines"
         return (
-            f"its certificate does not match the secret ({error.verify_message}). The secret belongs to "
-            "another cluster, or is older than a rotation"
+            f"the member's certificate does not match the join secret ({error.verify_message}). The secret "
+            "either belongs to another cluster or predates a key rotation"
         )
     except socket.gaierror:
         return f"this machine cannot resolve {address.host}. Add it to DNS or /etc/hosts"
     except OSError as error:
         if HostPort(address.host, address.port).is_loopback:
-            return f"{error.strerror or error}. Start that member; only its own machine can reach this address"
-        return f"{error.strerror or error}. Start that member, or open port {address.port}"
+            return (
+                f"{error.strerror or error}. Start that member. Note that its address is reachable only from its "
+                "own machine"
+            )
+        return f"{error.strerror or error}. Make sure that the member is running and port {address.port} is open"
     return ""
 
 

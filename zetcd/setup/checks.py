@@ -1,4 +1,7 @@
-"""Checks that a machine can run a member: name, ports, clock, memory, disk space, and the disk's sync time."""
+"""Checks whether a machine is suitable for running a member.
+
+The checks cover the machine's name, ports, clock, memory, disk space and disk sync latency.
+"""
 
 from __future__ import annotations
 
@@ -25,18 +28,20 @@ from zetcd.errors import ExitCode
 from zetcd.setup.member_config import place_of
 from zetcd.setup.report import SetupError, say
 
-#: The minimum memory, and the minimum disk space, for an empty member and its archiver.
+#: The minimum memory required by an empty member and its archiver. The same minimum applies to disk space.
 _BYTES_MIN: Final = 400 * MIB
-#: A member's files take up to this many times its quota.
+#: A member's peak disk usage, as a multiple of its storage quota.
 _ROOM_QUOTAS: Final = 7
-#: The store is kept on disk if the machine's memory is less than this multiple of the store's size.
+#: The memory required to keep the store in RAM, as a multiple of the store's size. With less memory, the store is kept
+#: on disk.
 _MEMORY_QUOTAS: Final = 3
 _SYNC_SECONDS_GOOD: Final = 0.01
 _SYNC_SAMPLES: Final = 15
 _SYNC_TEST_SECONDS: Final = 2.0
 _CLOCK_SECONDS_GOOD: Final = 5
 _CLOCK_SECONDS_MAX: Final = 60
-#: The result of adjtimex(2) for an unsynchronised clock, and the buffer size for its ``struct timex``.
+#: The value that adjtimex(2) returns when the clock is not synchronized, and the size of the buffer allocated for
+#: ``struct timex``.
 _TIME_ERROR, _TIMEX_BYTES = 5, 512
 
 
@@ -49,12 +54,12 @@ class Grade(StrEnum):
 
 
 class Measurements(NamedTuple):
-    """The facts about a machine."""
+    """The measurements used to decide whether a machine can run a member."""
 
-    #: Each address that the member cannot listen on, with the cause.
+    #: The ports that the member cannot listen on, each with the reason.
     unusable_ports: tuple[str, ...]
     is_clock_synchronised: bool
-    #: Seconds by which the clock is ahead of the cluster's.
+    #: How far this machine's clock is ahead of the cluster's, in seconds.
     clock_offset: float
     memory_bytes: int
     room_bytes: int
@@ -62,7 +67,7 @@ class Measurements(NamedTuple):
 
 
 def check_machine(config: Config, clock_offset: float = 0.0, port_flag: str = "--port") -> None:
-    """Print the result of every check; raises `SetupError` if one has failed."""
+    """Run all checks and print their results. Raise `SetupError` if any check fails."""
     say("Checking this machine:")
     failed = []
     for topic, grade, text in assess(config, _measure(config, clock_offset), port_flag):
@@ -75,23 +80,37 @@ def check_machine(config: Config, clock_offset: float = 0.0, port_flag: str = "-
 def assess(
     config: Config, found: Measurements, port_flag: str = "--port"
 ) -> Iterator[tuple[str, Grade, str]]:
-    """Yield the topic, the grade and the text of each check."""
+    """Yield a topic, grade and message for each check."""
     place, quota = place_of(config), config.quota_bytes() or 0
     if HostPort(place.address, 0).is_loopback:
-        yield "name", Grade.WARNING, f"{place.name} at {place.address}: no other machine can join"
+        yield (
+            "name",
+            Grade.WARNING,
+            (
+                f"{place.name} at {place.address} (a loopback address, so other machines will not be able to join)"
+            ),
+        )
     else:
         yield "name", Grade.OK, f"{place.name} at {place.address}"
     if found.unusable_ports:
         causes = ", ".join(found.unusable_ports)
-        yield "ports", Grade.FAILED, f"cannot listen on {causes}: free the port, or use {port_flag}"
+        yield (
+            "ports",
+            Grade.FAILED,
+            f"cannot listen on {causes}; free the port or choose another with {port_flag}",
+        )
     else:
         yield "ports", Grade.OK, f"{', '.join(str(e.port) for e in _listeners(config))} are free"
     yield "clock", *_assess_clock(found)
     yield "memory", *_assess_size(found.memory_bytes, "of memory", _MEMORY_QUOTAS * quota + GIB)
-    yield "room", *_assess_size(found.room_bytes, "free on the disk", _ROOM_QUOTAS * quota)
-    sync = f"a sync takes {found.sync_seconds * 1000:.1f} ms"
+    yield "room", *_assess_size(found.room_bytes, "of free disk space", _ROOM_QUOTAS * quota)
+    sync = f"sync latency is {found.sync_seconds * 1000:.1f} ms"
     if found.sync_seconds > _SYNC_SECONDS_GOOD:
-        yield "disk", Grade.WARNING, f"{sync}, and writes wait for it; an SSD needs under 10 ms"
+        yield (
+            "disk",
+            Grade.WARNING,
+            f"{sync}, which will slow down writes; an SSD should take less than 10 ms",
+        )
     else:
         yield "disk", Grade.OK, sync
 
@@ -99,19 +118,25 @@ def assess(
 def _assess_clock(found: Measurements) -> tuple[Grade, str]:
     seconds, side = abs(found.clock_offset), "ahead of" if found.clock_offset > 0 else "behind"
     if seconds > _CLOCK_SECONDS_GOOD:
-        text = f"the clock is {seconds:.0f} s {side} the cluster's, and the limit is {_CLOCK_SECONDS_MAX} s"
+        text = (
+            f"this machine's clock is {seconds:.0f} s {side} the cluster's clock (the maximum allowed difference "
+            f"is {_CLOCK_SECONDS_MAX} s)"
+        )
         return Grade.FAILED if seconds > _CLOCK_SECONDS_MAX else Grade.WARNING, text
     if not found.is_clock_synchronised:
-        return Grade.WARNING, "the clock is not synchronised: run chrony or systemd-timesyncd"
-    return Grade.OK, "the clock is synchronised"
+        return Grade.WARNING, "the clock is not synchronized; enable chrony or systemd-timesyncd"
+    return Grade.OK, "the clock is synchronized"
 
 
 def _assess_size(present: int, what: str, wanted: int) -> tuple[Grade, str]:
     text = f"{present / GIB:.1f} GiB {what}"
     if present < _BYTES_MIN:
-        return Grade.FAILED, f"{text}, and a member needs {_BYTES_MIN / GIB:.1f} GiB"
+        return Grade.FAILED, f"{text}, but a member requires at least {_BYTES_MIN / GIB:.1f} GiB"
     if present < wanted:
-        return Grade.WARNING, f"{text}; a store at its quota can use {wanted / GIB:.1f} GiB"
+        return (
+            Grade.WARNING,
+            f"{text}; up to {wanted / GIB:.1f} GiB may be needed if the store reaches its quota",
+        )
     return Grade.OK, text
 
 
@@ -136,7 +161,7 @@ def _listeners(config: Config) -> list[HostPort]:
 
 
 def why_unusable(host: str, port: int) -> str:
-    """Return why nothing can listen at an address; empty if it is free."""
+    """Return the reason why an address cannot be bound, or an empty string if it is available."""
     try:
         family, address = socket_address(host, port)
         with socket.socket(family) as probe:
@@ -163,25 +188,30 @@ def _sync_seconds(directory: Path) -> float:
 
 
 def own_address(host: str) -> str:
-    """Return the IP address of this machine that ``host`` resolves to; raises `SetupError` if there is none."""
+    """Return the local IP address that ``host`` resolves to, or raise `SetupError` if there is none."""
     try:
         found = look_up(host) if host.isascii() else ()
     except OSError:
         found = ()
     own = [e for e in found if not HostPort(e, 0).is_any_host and not why_unusable(e, 0)]
     if not own:
-        cause = "is not an address of this machine" if found else "cannot be resolved"
+        cause = "does not belong to this machine" if found else "cannot be resolved"
         choices = ", ".join(_interfaces()) or "127.0.0.1"
-        text = f"--address is {host!r}, which {cause}. This machine has {choices}"
+        text = f"--address {host!r} {cause}. Available addresses: {choices}"
         raise SetupError(text, ExitCode.USAGE)
     if HostPort(own[0], 0).is_loopback and not HostPort(host, 0).is_loopback:
-        # Debian maps the machine's name to 127.0.1.1, and other machines resolve it differently.
+        # Debian resolves the local host name to 127.0.1.1, but other machines resolve it to a different address, so use
+        # an interface address instead.
         return next(iter(_interfaces()), own[0])
     return own[0]
 
 
 def default_address() -> str:
-    """Return the machine's host name if it resolves to one of its networks, or else its only IP address."""
+    """Return the default value for ``--address``.
+
+    This is the machine's host name if that resolves to one of its network interfaces. Otherwise, it is the machine's IP
+    address, provided that there is only one.
+    """
     name, addresses = socket.gethostname().lower(), _interfaces()
     try:
         is_known = any(each in addresses for each in look_up(name))
@@ -191,13 +221,15 @@ def default_address() -> str:
         return name
     choices = [each for each in addresses if ":" not in each] or addresses or ["127.0.0.1"]
     if len(choices) > 1:
-        text = f"this machine has the addresses {', '.join(choices)}: choose one with --address"
+        text = (
+            f"this machine has multiple addresses ({', '.join(choices)}); choose one with --address"
+        )
         raise SetupError(text, ExitCode.USAGE)
     return choices[0]
 
 
 def _interfaces() -> list[str]:
-    """Return the IP addresses at which other machines might reach this one, those of IPv4 first."""
+    """Return the local IP addresses that other machines might be able to reach, with IPv4 addresses first."""
     entries = [each for entries in psutil.net_if_addrs().values() for each in entries]
     families = (socket.AF_INET, socket.AF_INET6)
     found = (ipaddress.ip_address(e.address) for f in families for e in entries if e.family == f)

@@ -1,7 +1,7 @@
 """Derives a machine's certificates and key files from the cluster's secret.
 
-A renewal reuses the private key, so only one file is replaced and the pair always matches. Certificates from the
-administrator's own CA are left alone.
+Renewing a certificate reuses its private key, so only one file is replaced and the certificate and key always match.
+Certificates issued by the administrator's own CA are never modified.
 """
 
 from __future__ import annotations
@@ -22,12 +22,12 @@ from zetcd.setup.report import SetupError
 from zetcd.setup.secret import DAY_SECONDS, Authority, ClusterSecret
 
 _VALID_SECONDS: Final = 90 * DAY_SECONDS
-#: A certificate is renewed when this much validity remains, long before the alert fires at 14 days.
+#: Certificates are renewed this long before they expire, well ahead of the alert that fires 14 days before expiry.
 _RENEW_SECONDS: Final = 60 * DAY_SECONDS
 
 
 def write_credentials(host: Host, secret: ClusterSecret, config: Config, now: float) -> None:
-    """Bring all derived files up to date. Trusted authorities are updated before certificates."""
+    """Update all files derived from the secret. The trusted CA files are written before the certificates."""
     directory, trusted = host.directory, secret.generations
     token_keys = (authority.load_key(each.token_key.encode()) for each in trusted)
     files = {
@@ -49,7 +49,8 @@ def renew_certificates(host: Host, secret: ClusterSecret, config: Config, now: f
     clients, members = secret.presented.clients, secret.presented.members
     served = _hosts(config.advertise_client_urls) | {"localhost", "127.0.0.1", "::1"}
     peer = Subject(config.name, sorted(_hosts(config.initial_advertise_peer_urls)))
-    # The member's user can read the server's key, so that certificate must not be usable for logging in.
+    # The server certificate must not be valid for client authentication, because the user that runs the member can read
+    # its private key.
     server = Subject("zetcd member", sorted(served), is_client=False)
     for name, issuer, subject, readers in (
         ("peer", members, peer, Readers.MEMBER),
@@ -70,19 +71,21 @@ def renew_certificates(host: Host, secret: ClusterSecret, config: Config, now: f
 
 
 def private_key(host: Host, path: Path, readers: Readers) -> authority.PrivateKey:
-    """Return the private key in a file, creating the file if it does not exist."""
+    """Load a private key from a file, or generate and save one if the file does not exist."""
     if path.exists():
         try:
             return authority.load_key(path.read_bytes())
         except ValueError:
-            raise SetupError(f"{path} holds no usable key: move it away to get a new one") from None
+            raise SetupError(
+                f"{path} does not contain a valid private key; move the file aside so that a new key can be generated"
+            ) from None
     key = authority.new_key()
     host.write(path, authority.key_pem(key).decode(), readers)
     return key
 
 
 def client_variables(endpoints: Iterable[str], directory: Path, name: str) -> dict[str, str]:
-    """Return the environment with which etcdctl and zetcdctl present the certificate ``name``."""
+    """Return environment variables that make etcdctl and zetcdctl use the certificate called ``name``."""
     return {
         "ETCDCTL_ENDPOINTS": ",".join(endpoints),
         "ETCDCTL_CACERT": str(directory / "ca.crt"),
@@ -92,7 +95,7 @@ def client_variables(endpoints: Iterable[str], directory: Path, name: str) -> di
 
 
 def environment_text(variables: dict[str, str]) -> str:
-    """Return the text of an environment file that is valid for both a shell and systemd."""
+    """Format variables as an environment file that both a shell and systemd can read."""
     escapes = {ord(each): f"\\{each}" for each in '\\"$`'}
     return "".join(f'{name}="{value.translate(escapes)}"\n' for name, value in variables.items())
 
@@ -114,7 +117,7 @@ def _is_ours(certificate: x509.Certificate, secret: ClusterSecret) -> bool:
 
 def _is_outdated(present: x509.Certificate, fresh: x509.Certificate, now: float) -> bool:
     begins, due = present.not_valid_before_utc, authority.expiry(present) - _RENEW_SECONDS
-    # The extensions identify the key, the authority and the hosts.
+    # Comparing the extensions detects any change to the key, the issuing CA or the hosts.
     is_same = present.subject == fresh.subject and [*present.extensions] == [*fresh.extensions]
     return not (is_same and begins.timestamp() <= now < due)
 
@@ -125,6 +128,9 @@ def _trust(path: Path, secret: ClusterSecret, ours: Iterable[Authority]) -> str:
 
 
 def _disk_keys(path: Path, secret: ClusterSecret) -> str:
-    """Return the key file with the missing keys prepended. Keys are never removed, because data may need them."""
+    """Return the contents of the disk key file, with any missing keys prepended.
+
+    Keys are never removed, because existing data may still be encrypted with them.
+    """
     present = path.read_text() if path.exists() else ""
     return "".join(f"{each}\n" for each in secret.disk_keys if each not in present) + present

@@ -1,6 +1,8 @@
-"""``zetcd init``: makes the first member of a cluster, either empty or from the archive.
+"""Implements ``zetcd init``, which creates the first member of a cluster.
 
-Its data directory is made offline, so the member never serves without authentication.
+The member either starts empty or is restored from an archive.
+
+The member's data directory is created offline, so the member never serves requests with authentication disabled.
 """
 
 from __future__ import annotations
@@ -35,17 +37,18 @@ from zetcd.setup.member_config import Place
 from zetcd.setup.report import SetupError, say
 from zetcd.setup.secret import ArchiveAccess, ClusterSecret, new_secret
 
-#: Clients may have seen revisions that the archive lacks, and those must not be used again.
+#: The amount added to the revision during a restore. Clients may have seen revisions that never reached the archive,
+#: and those numbers must not be reused.
 _REVISION_BUMP: Final = 1_000_000_000
 
 
 class Restore(NamedTuple):
-    """The data that ``--restore`` should restore."""
+    """The options that select the data to restore with ``--restore``."""
 
     recovery_file: Path
-    #: The archive; empty for the one that the recovery file names.
+    #: The archive's URL. If empty, the URL in the recovery file is used.
     url: str
-    #: The cluster within the archive; empty for the latest one.
+    #: The cluster to restore from the archive. If empty, the most recent cluster is used.
     cluster: str
     target: Callable[[StoredArchive], Target]
 
@@ -68,7 +71,7 @@ def init(host: Host, place: Place, url: str) -> None:
 
 
 def init_restored(host: Host, place: Place, order: Restore, progress: Progress) -> None:
-    """Set up the first member of a cluster that has the data, the users and the keys of an archived one."""
+    """Set up the first member of a new cluster, restoring its data, users and keys from an archive."""
     secret, planned = install.earlier_secret(host), install.plan(host, place)
     config, url = planned.config, recovery.archive_named_in(order.recovery_file)
     recipient = Identities(order.recovery_file).recipients[0]
@@ -76,10 +79,12 @@ def init_restored(host: Host, place: Place, order: Restore, progress: Progress) 
     if secret is not None and (not secret.restores or secret.archive.recipient != recipient):
         raise _already_set_up(host, secret)
     if secret is not None and secret.cluster_id:
-        say("This machine was restored before. Its data is kept, and nothing is restored again.")
         say(
-            "To restore another point, stop all members, and move "
-            f"{host.directory} and the data directory away on each."
+            "This machine has already been restored, so the restore will be skipped and the existing data kept."
+        )
+        say(
+            f"To restore to a different point, stop all members, then move {host.directory} and the data "
+            "directory aside on each machine."
         )
         _found(host, secret, planned, lambda: None)
     else:
@@ -94,8 +99,9 @@ def init_restored(host: Host, place: Place, order: Restore, progress: Progress) 
 
 def _already_set_up(host: Host, secret: ClusterSecret) -> SetupError:
     return SetupError(
-        f"this machine belongs to the cluster with the archive {secret.archive.url}. To use it for a new or "
-        f"restored cluster, stop its services, and move {host.directory} and its data directory away",
+        f"this machine already belongs to a cluster that is archived at {secret.archive.url}. To reuse the "
+        f"machine for a new or restored cluster, stop its services, then move {host.directory} and the data "
+        "directory aside",
         ExitCode.DATA_DIR,
     )
 
@@ -104,8 +110,8 @@ def _require_unused(access: ArchiveAccess) -> None:
     store = recovery.opened(access)
     if recovery.deposits(store) or catalog.archives_in(store):
         raise SetupError(
-            f"{access.url} holds the archive of another cluster. Name an empty folder, or bring that cluster "
-            "back with: zetcd init --restore RECOVERY-FILE",
+            f"{access.url} already contains another cluster's archive. Specify an empty folder, or restore that "
+            "cluster with: zetcd init --restore RECOVERY-FILE",
             ExitCode.DATA_DIR,
         )
 
@@ -120,16 +126,20 @@ def _prepare(host: Host, access: ArchiveAccess) -> None:
 def _found(
     host: Host, secret: ClusterSecret, planned: install.Plan, make_data: Callable[[], None]
 ) -> None:
-    """Write the files, create the data directory unless an earlier run completed it, and start the member."""
+    """Write the configuration and keys, create the data directory, and start the member.
+
+    If a previous run finished creating the data directory, it is reused.
+    """
     config = planned.config
     if secret.cluster_id and not holds_log(config.wal_dir):
         raise SetupError(
-            "this member has lost its data. If the other members run, start it, and it refills from them. "
-            f"If all are lost, move {host.directory} away, and run: zetcd init --restore RECOVERY-FILE",
+            "this member has lost its data. If the other members are running, start this member and it will "
+            f"recover its data from them. If all members have been lost, move {host.directory} aside and run: "
+            "zetcd init --restore RECOVERY-FILE",
             ExitCode.DATA_DIR,
         )
     install.write_files(host, secret, planned)
-    if not secret.cluster_id and host.will(f"make the data in {config.data_dir}"):
+    if not secret.cluster_id and host.will(f"initialize the data directory {config.data_dir}"):
         install.discard_unfinished(config)
         if not holds_log(config.wal_dir):
             make_data()
@@ -142,7 +152,7 @@ def _found(
 
 
 def _make_empty(config: Config) -> None:
-    """Make a store without keys, in which authentication is on and root logs in by certificate."""
+    """Create an empty store with authentication enabled and a root user that logs in with a certificate."""
 
     def fill(tables: Path) -> LmdbBackend:
         store = ArchiveReplay(tables, config.cluster_id(), key_file=config.encryption_key_file)
@@ -160,7 +170,7 @@ def _make_empty(config: Config) -> None:
 def _plan_restore(
     config: Config, access: ArchiveAccess, order: Restore, progress: Progress
 ) -> tuple[ClusterSecret, Callable[[], None]]:
-    """Return the secret of the restored cluster, and the function that makes its data."""
+    """Return the secret for the restored cluster and a function that restores its data."""
     store, unseal = recovery.opened(access), Identities(order.recovery_file).unseal
     there = catalog.archives_in(
         store, Keys(unseal=unseal, disk_key_file=config.encryption_key_file)
@@ -170,7 +180,10 @@ def _plan_restore(
     archive = catalog.newest_history(found, access.url, say)
     own = [each for each in deposits if each.cluster_id == archive.cluster_id]
     if not own:
-        text = f"{access.url} has no keys of cluster {archive.name}: use zetcd backup restore"
+        text = (
+            f"{access.url} does not contain the secret keys for cluster {archive.name}; use zetcd backup restore "
+            "instead"
+        )
         raise SetupError(text, ExitCode.DATA_DIR)
     secret = recovery.withdraw(store, own[-1], order.recovery_file)
     _require_stopped(access, order)
@@ -186,7 +199,10 @@ def _plan_restore(
 
 
 def _find_point(archive: StoredArchive, order: Restore, there: list[catalog.Named]) -> RestorePoint:
-    """Return the point to restore. If the archive lacks it, the error names the clusters that may have it."""
+    """Find the requested restore point.
+
+    If it is not in this cluster's archive, the error lists the other clusters that might contain it.
+    """
     try:
         return find(archive, order.target(archive))
     except NotArchived as error:
@@ -194,8 +210,8 @@ def _find_point(archive: StoredArchive, order: Restore, there: list[catalog.Name
         if not others:
             raise
         raise NotArchived(
-            f"{error.detail}\nOnly cluster {archive.name} was searched. "
-            f"Select another with --cluster: {others}"
+            f"{error.detail}\nOnly cluster {archive.name} was searched. Use --cluster to select one of the other "
+            f"archived clusters: {others}"
         ) from None
 
 
@@ -205,18 +221,25 @@ def _last_change(archive: StoredArchive) -> int:
 
 
 def _latest(there: list[catalog.Named], deposits: list[recovery.Deposit]) -> str:
-    """Return the cluster with both the latest restore and the latest change; empty if the user must choose."""
+    """Return the id of the cluster to restore by default.
+
+    The default is the most recently restored cluster, provided that it also has the most recent change. Otherwise,
+    return an empty string to make the user choose.
+    """
     changed = {e.archive.cluster_id: _last_change(e.archive) for e in there}
     known = [each.cluster_id for each in deposits if changed.get(each.cluster_id)]
     return f"{known[-1]:x}" if known and changed[known[-1]] == max(changed.values()) else ""
 
 
 def _require_stopped(access: ArchiveAccess, order: Restore) -> None:
-    """Refuse while a member of any cluster in this archive runs, including one that was just restored from it."""
+    """Raise `SetupError` if a member of any cluster in this archive is still running.
+
+    This includes a cluster that has just been restored from the archive.
+    """
     store, file = recovery.opened(access), order.recovery_file
     clusters: list[ClusterSecret] = []
     for newest in {each.cluster_id: each for each in recovery.deposits(store)}.values():
-        # The damaged keys of one cluster must not prevent the restore of another.
+        # If one cluster's archived keys are damaged, it must still be possible to restore the other clusters.
         with suppress(SetupError):
             clusters.append(recovery.withdraw(store, newest, file))
     clusters = [each for each in clusters if not order.url or each.archive.url == access.url]
@@ -227,11 +250,12 @@ def _require_stopped(access: ArchiveAccess, order: Restore) -> None:
         for url in recovery.known_endpoints(store, each, file)
     }
     for endpoint, signer in signers.items():
-        say(f"Checking that no member runs at {endpoint}")
+        say(f"Checking that no member is running at {endpoint}")
         if not admin.why_unreachable(endpoint, admin.root_context(signer, trusted)):
             raise SetupError(
-                f"the archived cluster still runs at {endpoint}: use zetcd join, or stop all its members first. "
-                "For a rehearsal, copy the archive and name the copy with --archive"
+                f"the archived cluster is still running at {endpoint}. Use zetcd join to join it, or stop all of "
+                "its members before restoring. To rehearse a restore, make a copy of the archive and specify "
+                "the copy with --archive"
             )
 
 
@@ -243,7 +267,11 @@ def _conclude(host: Host, config: Config, recovery_file: Path) -> None:
     )
     if recovery_file.exists():
         say(
-            f"Move {recovery_file} to a safe place away from the cluster. No restore works without it."
+            f"Move {recovery_file} to a safe location outside the cluster. You cannot restore from the archive "
+            "without this file."
         )
     join = "zetcd join join.secret" + ("" if host.is_system else " --dir DIRECTORY")
-    say(f"Copy {host.secret_file} to each additional machine, and run there: {join}")
+    say(
+        f"To add a machine to the cluster, copy {host.secret_file} to the new machine, then log in to it and "
+        f"run: {join}"
+    )

@@ -1,7 +1,10 @@
-"""``zetcd grant``: gives an application a user, a role for its prefix, and a directory of credentials.
+"""Implements ``zetcd grant``, which gives an application access to a key prefix.
 
-Clients of the etcd API log in with a certificate. Native clients encrypt with the members' key and log in with a
-password. Both name a user in the store, so a grant and its revocation change no file on any member.
+The command creates a user, a role for the prefix, and a directory containing the credentials.
+
+etcd API clients log in with a certificate. Native clients encrypt the connection with the members' public key and log
+in with a password. Both methods identify a user in the store, so granting or revoking access does not change any files
+on the members.
 """
 
 from __future__ import annotations
@@ -32,7 +35,7 @@ _OWNER_FILE = "owner"
 
 
 class Grant(NamedTuple):
-    """The access that an application is to get."""
+    """Describes the access to grant to an application."""
 
     name: str
     prefix: bytes
@@ -42,7 +45,7 @@ class Grant(NamedTuple):
 
     @property
     def permission(self) -> Permission:
-        """The permission of the application's role."""
+        """The permission to grant to the application's role."""
         kind = PermissionType.READ if self.is_read_only else PermissionType.READWRITE
         return Permission(kind, self.prefix, prefix_end(self.prefix))
 
@@ -51,7 +54,9 @@ def grant(host: Host, order: Grant) -> None:
     """Grant an application access, or renew its certificate."""
     check_name("NAME", order.name)
     if not order.prefix:
-        raise SetupError("--prefix is empty, must be a prefix such as /shop/", ExitCode.USAGE)
+        raise SetupError(
+            "--prefix must not be empty; specify a key prefix such as /shop/", ExitCode.USAGE
+        )
     secret, output = own_secret(host), Host(order.directory, is_system=False)
     with admin.connected(secret) as client, output.locked():
         members = client.member_list().members
@@ -61,7 +66,8 @@ def grant(host: Host, order: Grant) -> None:
         has_role = order.name in client.role_list().roles
         _check_name_is_free(client, order, has_user=has_user, has_role=has_role)
         _claim(output, f"{order.name} at {secret.label}\n")
-        # The user is created first, so a role without its user means that the access was revoked.
+        # Create the user before the role, so that a role without a matching user indicates revoked access rather than
+        # an interrupted run.
         if not has_user:
             client.user_add(order.name, _new_password(output))
         if not has_role:
@@ -74,12 +80,12 @@ def grant(host: Host, order: Grant) -> None:
 
 
 def _check_name_is_free(client: Client, order: Grant, *, has_user: bool, has_role: bool) -> None:
-    """Refuse an existing name, unless this command created it for the same access."""
+    """Reject a name that is already in use, unless this command created it with the same permissions."""
     name = order.name
     if has_role and not has_user:
         raise SetupError(
-            f"there is a role {name} without its user, as after a revocation. "
-            "A new user of that name would make its old certificates valid again: choose another name"
+            f"role {name} exists but has no matching user, so its access may have been revoked. Recreating the "
+            "user would make the old certificates valid again; choose a different name"
         )
     if not has_user:
         return
@@ -87,8 +93,8 @@ def _check_name_is_free(client: Client, order: Grant, *, has_user: bool, has_rol
     is_unfinished = not permissions and (order.directory / _OWNER_FILE).exists()
     if name == "root" or not (order.permission in permissions or is_unfinished):
         raise SetupError(
-            f"the name {name} is in use with other permissions: choose another one, "
-            "or change them with zetcdctl role grant-permission"
+            f"the name {name} is already in use with different permissions; choose another name, or change the "
+            "permissions with zetcdctl role grant-permission"
         )
 
 
@@ -96,7 +102,9 @@ def _claim(output: Host, owner: str) -> None:
     file = output.directory / _OWNER_FILE
     is_own = file.exists() and file.read_bytes() == owner.encode()
     if not is_own and any(output.directory.glob("[!.]*")):
-        raise SetupError(f"{output.directory} holds other files: name a new directory with --out")
+        raise SetupError(
+            f"{output.directory} already contains other files; specify a new directory with --out"
+        )
     output.write(file, owner, Readers.ADMINISTRATOR)
 
 
@@ -109,7 +117,7 @@ def _new_password(output: Host) -> str:
 def _write_files(
     output: Host, secret: ClusterSecret, order: Grant, members: Sequence[Member]
 ) -> float:
-    """Write the credentials, and return when the certificate expires."""
+    """Write the credential files and return the certificate's expiry time."""
     key = private_key(output, output.directory / "client.key", Readers.ADMINISTRATOR)
     issuer, now = secret.newest.clients.pair(), time.time()
     expires = min(now + order.days * DAY_SECONDS, authority.expiry(issuer.certificate))
@@ -128,15 +136,19 @@ def _write_files(
 def _conclude(order: Grant, members: Sequence[Member], expires: float) -> None:
     verb = "read" if order.is_read_only else "read and write"
     has_password = (order.directory / "password").exists()
-    password = "the file password" if has_password else "the password of the first grant"
+    password = (
+        "the password stored in the file 'password'"
+        if has_password
+        else "the password from the original grant"
+    )
     say(
-        f"\nThe user {order.name} may {verb} the keys below {order.prefix.decode(errors='replace')!r}. "
-        f"Give {order.directory} to the application.\n"
-        f"  etcd's clients: {','.join(admin.client_urls(members))}\n"
-        "    with ca.crt, client.crt and client.key\n"
+        f"\nUser {order.name} can now {verb} keys with the prefix {order.prefix.decode(errors='replace')!r}. "
+        f"Deploy {order.directory} with the application.\n"
+        f"  etcd clients: {','.join(admin.client_urls(members))}\n"
+        "    use ca.crt, client.crt and client.key\n"
         f"  native clients: {','.join(map(native_url, admin.client_urls(members)))}\n"
-        f"    with members.pub, the user {order.name} and {password}\n"
+        f"    use members.pub, and log in as {order.name} with {password}\n"
         f"The certificate expires on {datetime.fromtimestamp(expires, UTC):%Y-%m-%d}; "
-        "repeat this command to renew it. The password does not expire.\n"
-        f"To revoke both: zetcdctl user delete {order.name}"
+        "run this command again to renew it. The password does not expire.\n"
+        f"To revoke both credentials, run: zetcdctl user delete {order.name}"
     )

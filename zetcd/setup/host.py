@@ -1,6 +1,6 @@
-"""Defines the paths on a machine, and makes every change to it: files, the system user, and services.
+"""Defines the installation paths and performs all changes to a machine's files, system user and services.
 
-In a dry run, each change is printed instead.
+In a dry run, changes are printed but not applied.
 """
 
 from __future__ import annotations
@@ -25,7 +25,7 @@ from zetcd.setup.report import SetupError, say
 #: The system user that runs the member and the archiver.
 USER: Final = "zetcd"
 _UNITS: Final = Path("/etc/systemd/system")
-#: The timeout of system commands. It is long enough for a member to replay a large log at startup.
+#: The timeout for system commands. It is long enough for a member to replay a large log at startup.
 _COMMAND_SECONDS: Final = 900
 _PROGRESS_SECONDS: Final = 15
 
@@ -39,62 +39,68 @@ class Readers(IntEnum):
 
 
 class Busy(SetupError):
-    """Another command is changing this machine."""
+    """Raised when another setup command is already modifying this machine."""
 
 
 @dataclass(frozen=True)
 class Host:
-    """The target of the set-up: this machine, or the directory given by ``--dir``."""
+    """The target of a setup command: either the whole machine or the directory specified by ``--dir``."""
 
-    #: Directory of the configuration and the keys.
+    #: The directory that contains the configuration and keys.
     directory: Path
-    #: Whether systemd runs the member, as the system user.
+    #: Whether the member runs as a systemd service under the system user.
     is_system: bool
     is_dry_run: bool = False
 
     @classmethod
     def of(cls, directory: Path | None, *, is_dry_run: bool = False) -> Host:
-        """Return the host for the ``--dir`` directory, or for the machine itself if none is given."""
+        """Return a `Host` for the ``--dir`` directory, or for the whole machine if no directory is specified."""
         if directory is not None:
             if not str(directory.resolve()).isprintable() or "," in str(directory.resolve()):
-                # The setting auth-token separates paths by commas.
-                text = f"--dir is {str(directory)!r}, must be a printable path without a comma"
+                # Commas are not allowed because the auth-token setting uses them to separate paths.
+                text = (
+                    f"invalid --dir value {str(directory)!r}: the path must not contain commas or non-printable "
+                    "characters"
+                )
                 raise SetupError(text, ExitCode.USAGE)
             return cls(directory.resolve(), is_system=False, is_dry_run=is_dry_run)
         if os.geteuid() != 0 or not Path("/run/systemd/system").is_dir():
-            lacking = "root" if os.geteuid() else "a running systemd"
-            text = f"this command needs {lacking}. Without that, use --dir DIRECTORY"
+            lacking = "root" if os.geteuid() else "systemd to be running"
+            text = f"this command requires {lacking}, unless you specify --dir DIRECTORY"
             raise SetupError(text, ExitCode.USAGE)
         return cls(Path("/etc/zetcd"), is_system=True, is_dry_run=is_dry_run)
 
     @property
     def config_file(self) -> Path:
-        """The member's configuration."""
+        """The path of the member's configuration file."""
         return self.directory / "config.toml"
 
     @property
     def secret_file(self) -> Path:
-        """The file with the cluster's keys."""
+        """The path of the file that contains the cluster's keys."""
         return self.directory / "join.secret"
 
     @property
     def recovery_file(self) -> Path:
-        """Where ``init`` leaves the recovery file, for the administrator to take away."""
+        """The path where ``init`` writes the recovery file. The administrator should move it off the machine."""
         return self.directory / "recovery.secret"
 
     @property
     def data_dir(self) -> Path:
-        """The data directory of a new configuration."""
+        """The data directory to use when generating a new configuration."""
         return Path("/var/lib/zetcd/data") if self.is_system else self.directory / "data"
 
     def command(self, *arguments: str) -> str:
-        """Return the command line of a set-up command for this host."""
+        """Return the shell command for running a setup command against this host."""
         place = () if self.is_system else ("--dir", str(self.directory))
         return shlex.join(("zetcd", *arguments, *place))
 
     @contextmanager
     def locked(self) -> Iterator[None]:
-        """Lock out other set-up commands, or raise `Busy`. No directory is left behind if nothing is written."""
+        """Acquire the lock that excludes other setup commands, or raise `Busy` if it is already held.
+
+        If the directory had to be created and nothing is written to it, it is removed afterward.
+        """
         if self.is_dry_run:
             yield
             return
@@ -105,7 +111,9 @@ class Host:
             fcntl.flock(descriptor, fcntl.LOCK_EX | fcntl.LOCK_NB)
         except BlockingIOError:
             os.close(descriptor)
-            raise Busy(f"another zetcd command is changing {self.directory}: wait for it") from None
+            raise Busy(
+                f"another zetcd command is modifying {self.directory}; wait for it to finish"
+            ) from None
         try:
             yield
         finally:
@@ -114,12 +122,12 @@ class Host:
             os.close(descriptor)
 
     def will(self, change: str) -> bool:
-        """Announce a change, and return whether to make it."""
+        """Print a planned change, and return whether the caller should apply it (False in a dry run)."""
         say(f"  would {change}" if self.is_dry_run else f"  {change}")
         return not self.is_dry_run
 
     def write(self, path: Path, content: str | bytes, readers: Readers) -> bool:
-        """Replace a file atomically and durably, unless it has this content already; return whether it changed."""
+        """Replace a file atomically and durably if its contents differ, and return whether it was changed."""
         data = content.encode() if isinstance(content, str) else content
         if (path.exists() and path.read_bytes() == data) or not self.will(f"write {path}"):
             return False
@@ -138,14 +146,17 @@ class Host:
         return True
 
     def create(self, path: Path, content: str, readers: Readers) -> None:
-        """Write a file that the administrator may edit; one that exists is kept."""
+        """Create a file that the administrator may edit later. An existing file is never overwritten."""
         if not path.exists():
             self.write(path, content, readers)
         elif path.read_bytes() != content.encode():
-            say(f"  keep {path}, which differs from the default")
+            say(f"  keep the existing {path} (it differs from the default)")
 
     def make_user(self, preferred_id: int = 0) -> None:
-        """Create the system user, with uid ``preferred_id`` if it is free, and give it access to the directory."""
+        """Create the system user and give it access to the configuration directory.
+
+        The user is assigned the uid ``preferred_id`` if that uid is available.
+        """
         if not self.is_system:
             return
         users = pwd.getpwall()
@@ -159,12 +170,12 @@ class Host:
             self.directory.chmod(0o750)
 
     def give_to_member(self, directory: Path) -> None:
-        """Make the system user the owner of a directory that root has filled."""
+        """Transfer ownership of a directory and its contents from root to the system user."""
         if self.is_system and not self.is_dry_run and directory.stat().st_uid == 0:
             self.run("chown", "-R", f"{USER}:", str(directory.resolve()))
 
     def can_member_run(self, *command: str) -> bool:
-        """Return whether a command succeeds for the system user; True where there is no such user."""
+        """Return whether a command succeeds when run as the system user. Always True with ``--dir`` or a dry run."""
         if not self.is_system or self.is_dry_run:
             return True
         user = pwd.getpwnam(USER)
@@ -178,14 +189,14 @@ class Host:
         return True
 
     def install_units(self, units: Mapping[str, str]) -> None:
-        """Write any missing unit files, and enable all the units for the next boot."""
+        """Write any missing unit files, and enable all of the units to start at boot."""
         for name, text in units.items():
             self.create(_UNITS / name, text, Readers.EVERYBODY)
         self.run("systemctl", "daemon-reload")
         self.run("systemctl", "enable", *units)
 
     def run(self, *command: str) -> None:
-        """Run a program of the system; raises `SetupError` with its output if it fails."""
+        """Run a system command. If it fails, raise a `SetupError` that includes its output."""
         shown = shlex.join(command)
         if not self.will(f"run {shown}"):
             return
@@ -199,13 +210,13 @@ class Host:
                     say(f"  still waiting for {shown}")
                     continue
                 if process.returncode:
-                    raise SetupError(f"{shown} has failed: {output.strip()}")
+                    raise SetupError(f"{shown} failed: {output.strip()}")
                 return
             process.kill()
-        raise SetupError(f"{shown} has not finished in {_COMMAND_SECONDS} s: see journalctl -e")
+        raise SetupError(f"{shown} timed out after {_COMMAND_SECONDS} s; check journalctl -e")
 
 
 def program() -> tuple[str, ...]:
-    """Return the command that starts this installation of zetcd from any directory."""
+    """Return a command that runs this zetcd installation regardless of the working directory."""
     script = Path(sys.executable).with_name("zetcd")
     return (str(script),) if script.exists() else (sys.executable, "-m", "zetcd")

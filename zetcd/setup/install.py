@@ -1,4 +1,7 @@
-"""Takes the steps that ``init`` and ``join`` share: plan the configuration, write the files, start the services."""
+"""Implements the steps shared by ``init`` and ``join``.
+
+These steps plan the configuration, write the files and start the services.
+"""
 
 from __future__ import annotations
 
@@ -20,40 +23,46 @@ from zetcd.setup.member_config import Place
 from zetcd.setup.report import SetupError, say
 from zetcd.setup.secret import ArchiveAccess, ClusterSecret, read_secret
 
-#: Files that indicate a manual installation, unless there is a ``join.secret`` beside them.
+#: Files that indicate a manual installation if the same directory has no ``join.secret``.
 _OWN_FILES: Final = (
     "config.toml", "disk.keys", "archive.env", "root.*", "members.*", "token.*", "peer*", "server.*", "ca.*",
 )  # fmt: skip
-#: The units hide these directories from their processes.
+#: Directories that the systemd units make inaccessible to the services.
 _HIDDEN: Final = ("/root", "/home", "/tmp", "/var/tmp")  # noqa: S108 - nothing is written there
 
 
 class Plan(NamedTuple):
-    """A member's configuration, and the text of its file."""
+    """A member's configuration, both parsed and as the text of ``config.toml``."""
 
     config: Config
     text: str
 
 
 def earlier_secret(host: Host) -> ClusterSecret | None:
-    """Return the secret of an earlier run, if there was one. Refuses a machine that was set up in another way."""
+    """Return the secret saved by a previous run, if any.
+
+    Raise `SetupError` if the machine was set up by some other means.
+    """
     if host.secret_file.exists():
         return read_secret(host.secret_file)
     present = [path for pattern in _OWN_FILES for path in host.directory.glob(pattern)]
     if present:
-        text = f"{present[0]} was not made by zetcd init or zetcd join, and is never overwritten: move it away"
+        text = f"{present[0]} was not created by zetcd init or zetcd join and will not be overwritten; move it aside"
         raise SetupError(text, ExitCode.CONFIG)
     return None
 
 
 def plan(host: Host, given: Place, join: Sequence[str] = ()) -> Plan:
-    """Return the machine's existing configuration, or else a new one."""
+    """Return the machine's existing configuration, or generate a new one if there is none."""
     if host.config_file.exists():
         config = load_config(host.config_file)
         present = member_config.place_of(config)
         for field, wanted, value in zip(Place._fields, given, present, strict=True):
             if wanted and wanted != value:
-                text = f"--{field} is {wanted!r}, but {host.config_file} has {value!r} and is never overwritten"
+                text = (
+                    f"--{field} {wanted!r} conflicts with the value {value!r} in {host.config_file}; the "
+                    "existing file will not be overwritten"
+                )
                 raise SetupError(text, ExitCode.CONFIG)
         return Plan(config, host.config_file.read_bytes().decode())
     name = given.name or socket.gethostname().partition(".")[0]
@@ -66,19 +75,22 @@ def plan(host: Host, given: Place, join: Sequence[str] = ()) -> Plan:
 
 
 def data_files(config: Config) -> list[Path]:
-    """Return the entries of the data directory, except ``lost+found``."""
+    """List the contents of the data directory, excluding ``lost+found``."""
     return [each for each in Path(config.data_dir).glob("*") if each.name != "lost+found"]
 
 
 def require_no_data(config: Config) -> None:
-    """Refuse a data directory that holds anything."""
+    """Raise `SetupError` if the data directory is not empty."""
     if data_files(config):
-        text = f"{config.data_dir} is not empty, and data is never overwritten: move it away"
+        text = f"{config.data_dir} is not empty and will not be overwritten; move it aside"
         raise SetupError(text, ExitCode.DATA_DIR)
 
 
 def discard_unfinished(config: Config) -> None:
-    """Remove the data of a killed run. It is unused, because no member starts while the marker file exists."""
+    """Remove any incomplete data left by an interrupted run.
+
+    The data cannot be in use, because a member refuses to start while the marker file exists.
+    """
     marker = Path(config.data_dir, UNFINISHED_NAME)
     if marker.exists():
         for each in sorted(data_files(config), key=lambda path: path == marker):
@@ -89,35 +101,36 @@ def discard_unfinished(config: Config) -> None:
 
 
 def is_hidden(path: Path) -> bool:
-    """Return whether the units hide a path from their processes."""
+    """Return whether the systemd units make a path inaccessible to the services."""
     return any(map(path.is_relative_to, _HIDDEN))
 
 
 def prepare_user(host: Host, access: ArchiveAccess | None = None) -> None:
-    """Make the system user, and check that it can run zetcd and write the archive."""
+    """Create the system user, and check that it can run zetcd and write to the archive."""
     if not host.is_system:
         return
     directory = access.directory if access else None
     for path in filter(None, (Path(program()[0]), directory)):
         if is_hidden(path):
-            text = f"the services cannot use {path}: choose a place outside {', '.join(_HIDDEN)}"
+            text = f"the zetcd services cannot access {path}; choose a location outside {', '.join(_HIDDEN)}"
             raise SetupError(text, ExitCode.CONFIG)
-    # A shared directory identifies its owner by numeric uid, so reuse that uid.
+    # Ownership on a shared file system is based on numeric uids, so reuse the uid that owns the archive directory.
     host.make_user(directory.stat().st_uid if directory else 0)
     if not host.can_member_run(*program(), "--version"):
-        raise SetupError(f"the user {USER} cannot run {program()[0]}: install it in /opt/zetcd")
+        raise SetupError(f"user {USER} cannot run {program()[0]}; install zetcd in /opt/zetcd")
     if directory is None:
         return
     if all(each.name == "lost+found" for each in directory.iterdir()):
         host.give_to_member(directory)
     if not host.can_member_run("test", "-w", str(directory)):
         raise SetupError(
-            f"the user {USER} cannot write to {directory}: make it the owner, with the same uid on all machines"
+            f"user {USER} cannot write to {directory}; make that user the directory's owner, and ensure that the "
+            "user has the same uid on all machines"
         )
 
 
 def write_files(host: Host, secret: ClusterSecret, planned: Plan) -> None:
-    """Write the secret, and then all files that are derived from it."""
+    """Write the cluster secret, followed by all of the files derived from it."""
     secret.save(host)
     host.create(host.config_file, planned.text, Readers.MEMBER)
     write_credentials(host, secret, planned.config, time.time())
@@ -126,7 +139,10 @@ def write_files(host: Host, secret: ClusterSecret, planned: Plan) -> None:
 
 
 def start(host: Host, access: ArchiveAccess) -> None:
-    """Start the member, its archiver and certificate renewal; with ``--dir``, print their commands."""
+    """Start the member, the archiver and the certificate renewal timer.
+
+    With ``--dir``, print the commands for running them manually instead.
+    """
     if host.is_system:
         host.install_units(units.units_of(host, access))
         host.run("systemctl", "start", "zetcd", "zetcd-archive", "zetcd-renew.timer")
@@ -136,9 +152,9 @@ def start(host: Host, access: ArchiveAccess) -> None:
         file = shlex.quote(str(host.directory / units.ARCHIVE_VARIABLES))
         archiver = f"(set -a; . {file}; exec {archiver})"
     say(
-        "\nKeep the member and its archiver running:\n"
+        "\nStart the member and its archiver, and leave them running:\n"
         f"  zetcd supervise {shlex.quote(str(host.config_file))}\n  {archiver}\n"
-        f"Renew the certificates daily, and before each start:\n  {host.command('renew')}\n"
-        f"Give zetcdctl the administrator's credentials:\n"
+        f"Renew the certificates once a day and before starting the member:\n  {host.command('renew')}\n"
+        "To use zetcdctl, load the administrator's credentials into your shell:\n"
         f"  set -a; . {shlex.quote(str(host.directory / 'root.env'))}; set +a"
     )

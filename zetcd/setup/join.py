@@ -1,7 +1,7 @@
-"""``zetcd join``: adds this machine to a cluster as a learner, and promotes it.
+"""Implements ``zetcd join``, which adds this machine to a cluster as a learner and then promotes it.
 
-Everything is checked before a file is written or a member is removed. The only earlier change is the learner's entry
-in the member list, which is taken back if the members cannot reach this machine.
+The command runs all of its checks before writing any file or removing any member. Until then, the only change is that
+the learner is added to the member list, and this is rolled back if the existing members cannot reach this machine.
 """
 
 from __future__ import annotations
@@ -30,7 +30,10 @@ from zetcd.supervision.identity import log_identity
 
 
 def join(host: Host, place: Place, secret_file: Path, replaced: str) -> None:
-    """Make this machine a voting member; ``replaced`` names a lost member whose place it takes."""
+    """Add this machine to the cluster as a voting member.
+
+    If ``replaced`` is set, it identifies the lost member that this machine replaces.
+    """
     secret = _secret_to_use(host, secret_file)
     with admin.connected(secret) as client:
         members = client.member_list().members
@@ -47,37 +50,40 @@ def join(host: Host, place: Place, secret_file: Path, replaced: str) -> None:
             install.start(host, secret.archive)
         if not (host.is_system or has_started):
             again = host.command("join", str(host.secret_file))
-            say(f"{config.name} has no vote yet. Once it runs, promote it:\n  {again}")
+            say(
+                f"{config.name} is not a voting member yet. Once it is running, promote it with:\n  {again}"
+            )
         elif not own.is_learner or host.will(f"promote {config.name} once it has caught up"):
             _promote(client, replace(own, name=config.name))
-    # With --dir, the file may belong to another member on this machine.
+    # With --dir, the given secret file may belong to another member on this machine.
     is_in_use = not host.is_system and secret_file.with_name(host.config_file.name).exists()
     if not (host.is_dry_run or is_in_use or secret_file.samefile(host.secret_file)):
-        say(f"Delete the copied {secret_file}: this machine has its own in {host.directory}.")
+        say(f"Delete {secret_file}. This machine now has its own copy in {host.directory}.")
 
 
 def _secret_to_use(host: Host, secret_file: Path) -> ClusterSecret:
     given, earlier = read_secret(secret_file), install.earlier_secret(host)
     if not given.cluster_id:
-        text = f"{secret_file} was copied before zetcd init had finished: copy it again"
+        text = f"{secret_file} was copied before zetcd init finished; copy it again"
         raise SetupError(text, ExitCode.CONFIG)
     if earlier is None:
         return given
     if earlier.cluster_id != given.cluster_id:
         raise SetupError(
-            f"{secret_file} belongs to another cluster than this machine. To join that one, stop the services "
-            f"here, and move {host.directory} and the data directory away",
+            f"this machine already belongs to a cluster, and {secret_file} is for a different one. To switch "
+            f"clusters, stop the services on this machine, then move {host.directory} and the data directory "
+            "aside",
             ExitCode.DATA_DIR,
         )
-    # An old copy must never undo a rotation.
+    # Use the newer secret so that an outdated copy can never undo a key rotation.
     newer = max(earlier, given, key=recovery.Deposit.of)
     others = [each for each in given.endpoints + earlier.endpoints if each != earlier.endpoints[0]]
-    # This machine comes last, because a learner cannot list the members.
+    # Put this machine's endpoint last, because a learner cannot serve member list requests.
     return replace(newer, endpoints=(*dict.fromkeys(others), earlier.endpoints[0]))
 
 
 def _resumed(host: Host, config: Config, members: Sequence[Member]) -> Member | None:
-    """Return the member that has been started on this machine; None if there is none."""
+    """Return the member that was previously started on this machine, or None if there is none."""
     if not host.config_file.exists():
         install.require_no_data(config)
     if not install.data_files(config):
@@ -89,7 +95,7 @@ def _resumed(host: Host, config: Config, members: Sequence[Member]) -> Member | 
         )
     own = next((each for each in members if each.id == identity.member_id), None)
     if own is None:
-        text = f"{config.data_dir} holds a member that is no longer in the cluster: move it away"
+        text = f"{config.data_dir} belongs to a member that is no longer in the cluster; move the directory aside"
         raise SetupError(text, ExitCode.DATA_DIR)
     return own
 
@@ -97,7 +103,7 @@ def _resumed(host: Host, config: Config, members: Sequence[Member]) -> Member | 
 def _enter(
     host: Host, secret: ClusterSecret, client: Client, config: Config, replaced: str
 ) -> Member:
-    """Check everything, remove the replaced member, and return the learner for this machine."""
+    """Run the preflight checks, remove the member being replaced, and return this machine's learner."""
     members, health = client.member_list().members, client.call(HealthRequest(), HealthResponse)
     verdict = from_json(health.verdict)
     old = member_to_replace(config, replaced, verdict, members, health.removed)
@@ -110,17 +116,17 @@ def _enter(
     say("Joining:")
     install.prepare_user(host, secret.archive)
     recovery.record_endpoint(host, secret, config.advertise_client_urls[0])
-    # The members are already trying to connect if the old member had this address.
+    # If the old member had the same address, the other members are already trying to connect to it.
     listed = next((each for each in members if learner.is_here(each, config)), None)
     listed = listed or learner.add(host, client, config)
     try:
-        if host.will("check that the members can connect to this machine"):
+        if host.will("check that the existing members can connect to this machine"):
             reach.check_incoming(secret, config, running)
     except BaseException:
-        if listed is not old and host.will("remove the learner again"):
+        if listed is not old and host.will("remove the newly added learner"):
             client.member_remove(listed.id)
         raise
-    if old is not None and host.will(f"remove the lost {old.name}, member {old.id:x}"):
+    if old is not None and host.will(f"remove lost member {old.name} ({old.id:x})"):
         client.member_remove(old.id)
     return learner.add(host, client, config) if listed is old else listed
 
@@ -132,19 +138,24 @@ def member_to_replace(
     members: Sequence[Member],
     removed: Sequence[Member],
 ) -> Member | None:
-    """Return the member that must be removed, if any. Refuses a name or an address that another member has."""
-    # A learner that an earlier run added is not a conflict.
+    """Return the member that must be removed before this machine joins, if any.
+
+    Raise `SetupError` if another member already uses this machine's name or address.
+    """
+    # A learner added by a previous run does not count as a conflict.
     others = [e for e in members if e.name or not e.is_learner or not learner.is_here(e, config)]
     found = matching(replaced, others)
     if replaced and len(found) != 1 and (found or not matching(replaced, removed)):
         names = ", ".join(f"{each.name} ({each.id:x})" for each in others)
-        raise SetupError(f"--replace is {replaced!r}, must name one of {names}", ExitCode.USAGE)
+        raise SetupError(
+            f"invalid --replace value {replaced!r}: expected one of {names}", ExitCode.USAGE
+        )
     for each in others:
         if each not in found and (each.name == config.name or learner.is_here(each, config)):
             taken = "name" if each.name == config.name else "address"
             raise SetupError(
-                f"the {taken} is in use by {each.name} at {each.peer_urls[0]}. Choose another --{taken}, or if "
-                f"that member is lost, add --replace {each.name or f'{each.id:x}'}",
+                f"the {taken} is already in use by {each.name} at {each.peer_urls[0]}. Choose a different "
+                f"--{taken} or, if that member has been lost, add --replace {each.name or f'{each.id:x}'}",
                 ExitCode.JOIN,
             )
     if found and (refusal := _refusal(found[0], verdict)):
@@ -155,9 +166,9 @@ def member_to_replace(
 def _refusal(old: Member, verdict: Verdict) -> str:
     health = next((each for each in verdict.members if each.id == f"{old.id:x}"), None)
     if health is None:
-        return "the members are being changed. Try again"
+        return "a membership change is in progress. Try again"
     if health.answers:
-        return "it is running. Stop it first"
+        return "it is still running. Stop it first"
     if old.is_learner:
         return f"it is a learner. Remove it first: zetcdctl member remove {old.id:x}"
     return refusal_to_replace(health, [each for each in verdict.members if not each.is_learner])
@@ -167,13 +178,13 @@ def _check_archive(secret: ClusterSecret) -> None:
     found = recovery.deposits(recovery.opened(secret.archive), secret.cluster_id)
     if not found:
         raise SetupError(
-            f"on this machine, {secret.archive.url} is empty or the archive of another cluster: "
-            "all members must share one archive",
+            f"as seen from this machine, {secret.archive.url} is empty or contains another cluster's archive; "
+            "all members must share the same archive",
             ExitCode.DATA_DIR,
         )
     if found[-1] > recovery.Deposit.of(secret):
         text = (
-            "the secret is older than the last step of zetcd rotate: copy it again from a member that has "
+            "the join secret predates the latest zetcd rotate step; copy it again from a member that has "
             "completed that step"
         )
         raise SetupError(text, ExitCode.JOIN)
@@ -181,6 +192,8 @@ def _check_archive(secret: ClusterSecret) -> None:
 
 def _promote(client: Client, own: Member) -> None:
     verdict = learner.promote(client, own)
-    say(f"\n{own.name} is one of {verdict.voters} voting members.")
+    say(f"\n{own.name} is now one of {verdict.voters} voting members.")
     if verdict.voters == 2:
-        say("Join a third machine now: a cluster of two stops if either one fails.")
+        say(
+            "Add a third machine now. A two-member cluster becomes unavailable if either member fails."
+        )

@@ -1,4 +1,7 @@
-"""Adds this machine to a running cluster as a learner, and promotes it. The functions raise `SetupError`."""
+"""Adds this machine to a running cluster as a learner and promotes it.
+
+The functions in this module raise `SetupError` on failure.
+"""
 
 from __future__ import annotations
 
@@ -22,20 +25,21 @@ from zetcd.setup.host import Host
 from zetcd.setup.report import SetupError, say
 
 _POLL_SECONDS: Final = 0.25
-#: How long to wait for another machine to finish joining, or for the new member's first response.
+#: How long to wait for another machine to finish joining, or for the new member to start responding.
 _PATIENCE_SECONDS: Final = 60.0
-#: The timeout for catching up. It is long because a learner reports no progress while it receives a snapshot.
+#: How long the learner may take to catch up. The timeout is generous because a learner reports no progress while it is
+#: receiving a snapshot.
 _CATCH_UP_SECONDS: Final = 3600.0
 _PROGRESS_SECONDS: Final = 5.0
 
 
 def is_here(member: Member, config: Config) -> bool:
-    """Return whether a member has the peer URL of this machine."""
+    """Return whether a member is registered with this machine's peer URL."""
     return config.initial_advertise_peer_urls[0] in member.peer_urls
 
 
 def add(host: Host, client: Client, config: Config) -> Member:
-    """Add this machine as a learner, first waiting for any other machine that is joining."""
+    """Add this machine as a learner. If another machine is joining, wait for it to finish first."""
     urls = config.initial_advertise_peer_urls
     if not host.will(f"add a learner at {urls[0]}"):
         return Member(0, is_learner=True)
@@ -45,21 +49,24 @@ def add(host: Host, client: Client, config: Config) -> Member:
         say("  waiting for another learner to be promoted")
         time.sleep(_PROGRESS_SECONDS)
     raise SetupError(
-        "the cluster has another learner, which zetcdctl member list shows. "
-        "Finish the set-up of its machine, or remove it with zetcdctl member remove",
+        "the cluster already has a learner (see zetcdctl member list). Finish setting up that learner, or "
+        "remove it with zetcdctl member remove",
         ExitCode.JOIN,
     )
 
 
 def promote(client: Client, own: Member) -> Verdict:
-    """Promote a learner once it has caught up, and return a verdict that shows it as a voter."""
+    """Promote a learner once it has caught up, and return a health verdict that lists it as a voter."""
     began = said_at = heard_at = time.monotonic()
     while (move := successor_move(own, verdict := client.health())).action is not Action.DONE:
         now = time.monotonic()
         if any(each.id == f"{own.id:x}" and each.answers for each in verdict.members):
             heard_at = now
         if now - heard_at > _PATIENCE_SECONDS or now - began > _CATCH_UP_SECONDS:
-            text = f"{own.name} does not vote yet. {move.text} Read its log, and run this command again"
+            text = (
+                f"{own.name} is not a voting member yet. {move.text} Check the member's logs, then run this "
+                "command again"
+            )
             raise SetupError(text, ExitCode.JOIN)
         if move.action is Action.PROMOTE:
             with suppress(LearnerNotReady, MemberNotLearner, UnknownOutcome):

@@ -1,4 +1,4 @@
-"""Writes the ``config.toml`` of a new member."""
+"""Generates ``config.toml`` for a new member."""
 
 from __future__ import annotations
 
@@ -16,16 +16,16 @@ from zetcd.setup.host import Host
 from zetcd.setup.report import SetupError
 
 CLIENT_PORT: Final = 2379
-_HEAD: Final = "# You may edit this file: no command overwrites it. Restart the member afterwards."
+_HEAD: Final = "# This file is safe to edit; no command overwrites it. Restart the member to apply your changes."
 
 
 class Place(NamedTuple):
-    """A member's name and location. On the command line, an empty field stands for the default."""
+    """A member's name, address and port. Fields left empty on the command line take their default values."""
 
     name: str = ""
-    #: The host name or IP address at which others reach the member.
+    #: The host name or IP address that clients and peers use to reach the member.
     address: str = ""
-    #: The port of the etcd API. The ports for members, metrics and native clients follow it.
+    #: The etcd API port. The next three ports are used for peers, metrics and native clients.
     port: int = 0
 
 
@@ -36,14 +36,17 @@ def place_of(config: Config) -> Place:
 
 
 def check_name(field: str, name: str) -> None:
-    """Refuse a name that is not valid in a certificate, a file name or ``initial-cluster``."""
+    """Raise `SetupError` if a name cannot be used in a certificate, a file name or ``initial-cluster``."""
     if not re.fullmatch(r"[A-Za-z0-9][A-Za-z0-9_.-]{0,62}", name):
         limit = "1 to 63 letters, digits, '.', '_' or '-', beginning with a letter or digit"
-        raise SetupError(f"{field} is {name!r}, must be {limit}", ExitCode.USAGE)
+        raise SetupError(f"invalid {field} {name!r}: expected {limit}", ExitCode.USAGE)
 
 
 def settings_of(host: Host, place: Place, listen: str, join: Sequence[str]) -> dict[str, object]:
-    """Return the settings of a member that listens on ``listen``. If ``join`` is empty, it is the first member."""
+    """Return the settings for a member that listens on ``listen``.
+
+    If ``join`` is empty, the member is configured as the first member of a new cluster.
+    """
 
     def urls(scheme: str, address: str, offset: int) -> list[str]:
         return [f"{scheme}://{in_url(address)}:{place.port + offset}"]
@@ -66,12 +69,16 @@ def settings_of(host: Host, place: Place, listen: str, join: Sequence[str]) -> d
 
 
 def entry_settings(join: Sequence[str]) -> dict[str, object]:
-    """Return the settings for joining through the peer URLs in ``join``, or for a first member if there are none."""
+    """Return the settings for joining a cluster through the peer URLs in ``join``.
+
+    If ``join`` is empty, return the settings for the first member of a new cluster instead.
+    """
     if join:
         return {"join": list(join)}
     return {
         "initial-cluster-token": secrets.token_hex(8),
-        # The first member's data is created offline. If it loses its disk, it must rejoin, not bootstrap again.
+        # The first member's data is created offline. If that member loses its disk, it must rejoin the cluster instead
+        # of bootstrapping a new one.
         "raft": {"founding-until": "2000-01-01T00:00:00Z"},
     }
 
@@ -92,26 +99,27 @@ def _security(directory: str) -> dict[str, object]:
         "native-key-file": f"{directory}/members.key",
         "auth-token": f"jwt,sign-method=ES256,{token_keys},ttl=1h",
         "client-transport-security": tls("server", "ca"),
-        # This authority signs only members, and a machine may connect from any of its addresses.
+        # Skip SAN verification, because the peer CA issues certificates only to members and a machine may connect from
+        # any of its addresses.
         "peer-transport-security": tls("peer", "peer-ca") | {"skip-client-san-verification": True},
     }
 
 
 def native_url(client_url: str) -> str:
-    """Return the native URL of the member at ``client_url``; the etcd API's member list has no such field."""
+    """Derive a member's native URL from ``client_url``, since the etcd API's member list does not include it."""
     address = parse_url(client_url, ("https",))
     return f"tcp://{in_url(address.host)}:{address.port + 3}"
 
 
 def listen_address(own_address: str) -> str:
-    """Return the listen address for a member that others reach at this IP address."""
+    """Return the address that a member should listen on in order to be reachable at ``own_address``."""
     if HostPort(own_address, 0).is_loopback:
         return own_address
     return "::" if ":" in own_address else "0.0.0.0"  # noqa: S104 - a server for other machines
 
 
 def config_text(settings: Mapping[str, object], head: str = _HEAD) -> str:
-    """Return settings as TOML; a dictionary among them becomes a section."""
+    """Format settings as TOML, writing each nested dictionary as a section."""
 
     def lines(table: Mapping[str, object]) -> list[str]:
         plain = ((key, value) for key, value in table.items() if not isinstance(value, dict))

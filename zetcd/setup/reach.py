@@ -1,7 +1,7 @@
-"""Checks that a new member and the running ones can connect to each other, before it has any data.
+"""Checks two-way connectivity between a new member and the cluster before the new member has any data.
 
-Members keep trying to connect to every peer URL in the member list. This process therefore listens on the new member's
-peer port, and identifies the members that connect by their certificates.
+Running members keep trying to connect to every peer URL in the member list. To test incoming connections, this module
+listens on the new member's peer port and identifies each connecting member by its certificate.
 """
 
 from __future__ import annotations
@@ -27,13 +27,14 @@ from zetcd.setup.member_config import place_of
 from zetcd.setup.report import SetupError
 from zetcd.setup.secret import ClusterSecret
 
-#: How long to wait for connections. Members retry every second, but an attempt may take several seconds to fail.
+#: How long to wait for the existing members to connect. They retry every second, but an attempt can take several
+#: seconds to fail.
 _WAIT_SECONDS: Final = 20.0
 _HANDSHAKE_SECONDS: Final = 2.0
 
 
 def check_outgoing(secret: ClusterSecret, members: Sequence[Member]) -> None:
-    """Refuse unless this machine reaches the peer port of each of ``members``."""
+    """Raise `SetupError` unless this machine can reach the peer port of every member in ``members``."""
     context = _context(secret, Subject("zetcd member"))
     for each in members:
         causes = [why_unreachable(url, context) for url in each.peer_urls]
@@ -43,7 +44,10 @@ def check_outgoing(secret: ClusterSecret, members: Sequence[Member]) -> None:
 
 
 def check_incoming(secret: ClusterSecret, config: Config, members: Sequence[Member]) -> None:
-    """Refuse unless each of ``members`` connects to the peer URL of ``config``, which must be in their list."""
+    """Raise `SetupError` unless every member in ``members`` connects to this machine.
+
+    The peer URL in ``config`` must already be in the cluster's member list.
+    """
     missing = {each.name for each in members}
     context = _context(secret, Subject(config.name, [place_of(config).address]))
     listen = parse_url(config.listen_peer_urls[0], PEER_SCHEMES)
@@ -56,8 +60,8 @@ def check_incoming(secret: ClusterSecret, config: Config, members: Sequence[Memb
                 missing.discard(_next_caller(listener, context))
     if missing:
         raise SetupError(
-            f"{', '.join(sorted(missing))} cannot reach this machine at {config.initial_advertise_peer_urls[0]}: "
-            f"open port {listen.port}, or give an --address that the members can resolve and reach",
+            f"{', '.join(sorted(missing))} cannot reach this machine at {config.initial_advertise_peer_urls[0]}; "
+            f"open port {listen.port}, or specify an --address that the other members can resolve and reach",
             ExitCode.JOIN,
         )
 

@@ -1,7 +1,7 @@
-"""Keeps the cluster's keys in the archive, encrypted for the recovery file.
+"""Stores the cluster's keys in the archive, encrypted so that the recovery file is required to read them.
 
-The recovery file never changes: it holds the archive's address and its secret key. Each rotation adds a copy of the
-cluster's secret to the archive's folder ``setup/``, which needs only the public key.
+The recovery file contains the archive's URL and private key, and never changes. Each key rotation adds a copy of the
+cluster secret to the ``setup/`` folder in the archive. Only the public key is required to write these copies.
 """
 
 from __future__ import annotations
@@ -26,7 +26,8 @@ from zetcd.setup.secret import FILE_BYTES_MAX, ArchiveAccess, ClusterSecret, par
 
 FOLDER: Final = "setup/"
 _NAME: Final = re.compile(FOLDER + r"(\d+)-([0-9a-f]{16})-(\d+)-(\d)-([0-9a-f]{16})\.age")
-#: An administrator adds this suffix to a rotation's archived secret if the only member that had it is lost.
+#: The suffix that marks an archived secret as abandoned. An administrator appends it to the file name if the only
+#: member that had the new keys is lost during a rotation.
 ABANDONED: Final = ".abandoned"
 _ENDPOINT: Final = ".endpoint"
 _ARCHIVE_LINE: Final = "# archive: "
@@ -36,7 +37,7 @@ _OF_ALL_STORES: Final = (_METADATA, "ZETCD_BACKUP_CA_FILE", "HTTPS_PROXY", "NO_P
 
 
 class Deposit(NamedTuple):
-    """The name of one copy of the secret. Later copies sort last."""
+    """Identifies an archived copy of the cluster secret. Instances sort from oldest to newest."""
 
     restores: int
     cluster_id: int
@@ -46,7 +47,7 @@ class Deposit(NamedTuple):
 
     @classmethod
     def of(cls, secret: ClusterSecret) -> Deposit:
-        """Return the name under which ``secret`` is kept."""
+        """Return the name under which ``secret`` is stored in the archive."""
         new = secret.newest
         return cls(secret.restores, secret.cluster_id, new.number, secret.stage, new.fingerprint)
 
@@ -57,7 +58,7 @@ class Deposit(NamedTuple):
 def access_from_environment(url: str, recipient: str = "") -> ArchiveAccess:
     """Return the archive access settings, with credentials from this process's environment."""
     if not url or not url.isprintable():
-        text = f"--archive is {url!r}, must be a directory or a URL such as s3://bucket/prod"
+        text = f"invalid --archive value {url!r}: expected a directory or a URL such as s3://bucket/prod"
         raise SetupError(text, ExitCode.USAGE)
     variables = _variables_for(url)
     opened(ArchiveAccess(url, recipient, variables))
@@ -74,7 +75,10 @@ def _variables_for(url: str) -> dict[str, str]:
 
 
 def opened(access: ArchiveAccess) -> ObjectStore:
-    """Open the archive as the archiver will: with the stored variables, and none of the administrator's."""
+    """Open the archive the same way as the archiver does.
+
+    The stored environment variables are used in place of the administrator's own.
+    """
     for name in _variables_for(access.url):
         del os.environ[name]
     os.environ.update(access.variables)
@@ -83,7 +87,7 @@ def opened(access: ArchiveAccess) -> ObjectStore:
 
 
 def deposits(store: ObjectStore, cluster_id: int = 0) -> list[Deposit]:
-    """Return the copies of one cluster's secret, or of all clusters, the newest last."""
+    """List the archived secrets for the given cluster (by default, all clusters), from oldest to newest."""
     matches = filter(None, (_NAME.fullmatch(each.name) for each in store.listed(FOLDER)))
     found = (Deposit(int(m[1]), int(m[2], 16), int(m[3]), int(m[4]), m[5]) for m in matches)
     return sorted(each for each in found if cluster_id in (0, each.cluster_id))
@@ -100,12 +104,12 @@ def deposit(host: Host, secret: ClusterSecret) -> None:
 def withdraw(store: ObjectStore, name: Deposit, recovery_file: Path) -> ClusterSecret:
     """Read a secret from the archive.
 
-    Disk keys of abandoned rotations are included, because archived values may need them.
+    The result includes the disk keys from abandoned rotations, because they may be required to decrypt archived values.
     """
     try:
         content = Identities(recovery_file).unseal(store.read(str(name), FILE_BYTES_MAX))
     except ArchiveMismatch:
-        text = f"{recovery_file} does not open {name}: the archive belongs to another cluster, or is damaged"
+        text = f"cannot decrypt {name} with {recovery_file}: the archive is damaged or belongs to another cluster"
         raise SetupError(text, ExitCode.DATA_DIR) from None
     secret = parse_secret(content, str(name))
     keys = list(secret.disk_keys)
@@ -115,7 +119,10 @@ def withdraw(store: ObjectStore, name: Deposit, recovery_file: Path) -> ClusterS
 
 
 def record_endpoint(host: Host, secret: ClusterSecret, endpoint: str) -> None:
-    """Put a joining member's client URL into the archive, so that a restore can see whether it still runs."""
+    """Record a joining member's client URL in the archive.
+
+    A later restore uses the URL to check whether the member is still running.
+    """
     if host.will(f"record this member's address in {secret.archive.url}"):
         digest = hashlib.sha256(f"{secret.label} {endpoint}".encode()).hexdigest()[:16]
         content = sealing_for([secret.archive.recipient])(endpoint.encode())
@@ -125,13 +132,16 @@ def record_endpoint(host: Host, secret: ClusterSecret, endpoint: str) -> None:
 
 
 def known_endpoints(store: ObjectStore, secret: ClusterSecret, recovery_file: Path) -> list[str]:
-    """Return the client URLs of the members that an archived cluster has had."""
+    """Return the client URLs of an archived cluster's current and former members."""
     joined = _decrypted(store, f"{secret.cluster_id:016x}{_ENDPOINT}", recovery_file)
     return [*secret.endpoints, *(each.decode() for each in joined.values())]
 
 
 def _decrypted(store: ObjectStore, suffix: str, recovery_file: Path) -> dict[str, bytes]:
-    """Decrypt the files with this suffix, keyed by name. Damaged files are skipped so that a restore can proceed."""
+    """Return the decrypted contents of all files with the given suffix, keyed by file name.
+
+    Damaged files are skipped so that they do not block a restore.
+    """
     unseal, found = Identities(recovery_file).unseal, {}
     for each in store.listed(FOLDER):
         if each.name.endswith(suffix):
@@ -146,17 +156,19 @@ def archive_named_in(recovery_file: Path) -> str:
         for line in file.read(FILE_BYTES_MAX).splitlines():
             if line.startswith(_ARCHIVE_LINE):
                 return line.removeprefix(_ARCHIVE_LINE)
-    raise SetupError(f"{recovery_file} is not a recovery file of zetcd init", ExitCode.CONFIG)
+    raise SetupError(
+        f"{recovery_file} is not a recovery file created by zetcd init", ExitCode.CONFIG
+    )
 
 
 def make_recovery_file(host: Host, path: Path, url: str) -> str:
-    """Write a recovery file, or keep that of an interrupted run; return its public key."""
+    """Create a recovery file, or reuse the one left by an interrupted run, and return its public key."""
     if path.exists():
         if archive_named_in(path) != url:
-            text = f"{path} is the recovery file of another archive: move it to a safe place first"
+            text = f"{path} is the recovery file for a different archive; move it to a safe place first"
             raise SetupError(text, ExitCode.CONFIG)
         return Identities(path).recipients[0]
     key = pyrage.x25519.Identity.generate()
-    head = "# Keep this file away from the cluster. To restore: zetcd init --restore THIS-FILE"
+    head = "# Store this file outside the cluster. To restore, run: zetcd init --restore THIS-FILE"
     host.write(path, f"{head}\n{_ARCHIVE_LINE}{url}\n{key}\n", Readers.ADMINISTRATOR)
     return str(key.to_public())

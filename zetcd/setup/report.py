@@ -1,4 +1,4 @@
-"""Prints the progress and errors of set-up commands."""
+"""Provides progress and error reporting for the setup commands."""
 
 from __future__ import annotations
 
@@ -8,7 +8,7 @@ from zetcd.errors import ExitCode
 
 
 class SetupError(Exception):
-    """A command cannot continue. The text names the cause and the next step."""
+    """Raised when a setup command cannot continue. The message explains why and what to do next."""
 
     def __init__(self, text: str, code: ExitCode = ExitCode.FAILED) -> None:
         super().__init__(text)
@@ -16,6 +16,6 @@ class SetupError(Exception):
 
 
 def say(text: str) -> None:
-    """Print a line at once, even into a pipe."""
+    """Print a line and flush it, so that it appears immediately even if stdout is a pipe."""
     sys.stdout.write(f"{text}\n")
     sys.stdout.flush()

@@ -1,8 +1,8 @@
-"""``zetcd renew`` and ``zetcd rotate``: keep a machine's certificates valid, and replace the cluster's keys.
+"""Implements certificate renewal (``zetcd renew``) and cluster key rotation (``zetcd rotate``).
 
-A rotation has three stages, and a machine enters each only after every member has reached the previous one. The
-administrator copies the new keys between machines by hand, because anyone who has stolen the old keys could read them
-from the cluster.
+A key rotation has three stages. A machine can advance to a stage only after every member has reached the previous one.
+The administrator copies the new keys between machines manually. If they were distributed through the cluster, anyone
+who had stolen the old keys could read them.
 """
 
 from __future__ import annotations
@@ -24,29 +24,33 @@ from zetcd.setup.host import Host, Readers
 from zetcd.setup.report import SetupError, say
 from zetcd.setup.secret import ClusterSecret, Stage, advanced, own_secret, read_secret
 
-#: The member that was restarted last needs a moment before it is reported as healthy again.
+#: How long to wait for the most recently restarted member to be reported as healthy again.
 _SETTLE_SECONDS: Final = 15.0
 _POLL_SECONDS: Final = 0.25
 _NEXT: Final = {
     Stage.BEGIN: (
-        "Copy this join.secret to each member that has not begun, and run there: zetcd rotate begin join.secret\n"
-        "Then repeat zetcd grant for each application, and deploy its files.\n"
-        "Then run on one member after the other: zetcd rotate switch"
+        "Copy this join.secret to each member that has not started the rotation, and on that member run: "
+        "zetcd rotate begin join.secret\n"
+        "Next, rerun zetcd grant for each application and deploy the new files.\n"
+        "Then run this on each member, one at a time: zetcd rotate switch"
     ),
-    Stage.SWITCH: "When all members have switched, run on one after the other: zetcd rotate finish",
-    Stage.FINISH: "The old keys stop working once all members have finished.",
+    Stage.SWITCH: "Once all members have switched, run this on each member, one at a time: zetcd rotate finish",
+    Stage.FINISH: "The old keys will stop working once all members have completed this step.",
 }
 
 
 def renew(host: Host) -> None:
-    """Renew the certificates that are due. That needs neither the cluster nor a valid certificate."""
+    """Renew any certificates that are due for renewal.
+
+    This works even if the cluster is down or the current certificates are no longer valid.
+    """
     secret, config = own_secret(host), load_config(host.config_file)
     renew_certificates(host, secret, config, time.time())
     say("The certificates are up to date.")
 
 
 def change_archive_credentials(host: Host) -> None:
-    """Give the archiver the credentials in this process's environment, if they work."""
+    """Verify the archive credentials in the current environment, then configure the archiver to use them."""
     secret = own_secret(host)
     access = recovery.access_from_environment(secret.archive.url, secret.archive.recipient)
     recovery.opened(access).check(f"{recovery.FOLDER}write-check")
@@ -57,7 +61,10 @@ def change_archive_credentials(host: Host) -> None:
 
 
 def rotate(host: Host, stage: Stage, secret_file: Path | None) -> None:
-    """Advance this machine to a rotation stage. ``secret_file`` joins a rotation that began on another machine."""
+    """Advance this machine to the given key rotation stage.
+
+    Pass ``secret_file`` to join a rotation that was started on another machine.
+    """
     secret, config = own_secret(host), load_config(host.config_file)
     wanted = _adopted(secret, secret_file) if secret_file else at_stage(secret, stage, time.time())
     _require_one_rotation(wanted)
@@ -76,16 +83,17 @@ def rotate(host: Host, stage: Stage, secret_file: Path | None) -> None:
     wanted.save(host)
     recovery.deposit(host, wanted)
     if host.is_system:
-        # A new native key makes a running gateway restart, which would delay the leader's hand-over.
+        # Stop the member first. A running gateway restarts when the native key changes, and that would delay the
+        # leadership transfer.
         host.run("systemctl", "stop", "zetcd")
     write_credentials(host, wanted, config, time.time())
-    # A restart is needed to load a new disk key, and to close connections that were opened with the old keys.
+    # Restart to load the new disk key and to close any connections that were opened with the old keys.
     _restart(host, "zetcd", "zetcd-archive")
     say(_NEXT[stage])
 
 
 def at_stage(secret: ClusterSecret, stage: Stage, now: float) -> ClusterSecret:
-    """Return the secret at ``stage``, which must be the machine's present stage or the next one."""
+    """Return the secret for ``stage``, which must be this machine's current or next rotation stage."""
     result = secret if stage is secret.stage else advanced(secret, now)
     if result.stage is not stage or result.newest.number == 1:
         due = advanced(secret, now).stage.name.lower()
@@ -98,7 +106,7 @@ def _adopted(secret: ClusterSecret, file: Path) -> ClusterSecret:
     if given.cluster_id != secret.cluster_id:
         raise SetupError(f"{file} belongs to another cluster", ExitCode.CONFIG)
     if given.stage is not Stage.BEGIN or given.presented != secret.presented:
-        text = f"{file} has no new keys for this machine: copy it from the member that began the rotation"
+        text = f"{file} contains no new keys for this machine; copy the file from the member that started the rotation"
         raise SetupError(text, ExitCode.CONFIG)
     return replace(given, archive=secret.archive)
 
@@ -108,10 +116,10 @@ def _require_one_rotation(wanted: ClusterSecret) -> None:
     for each in recovery.deposits(recovery.opened(wanted.archive), wanted.cluster_id):
         if each.generation == own.generation and each.fingerprint != own.fingerprint:
             raise SetupError(
-                "another member has begun this rotation. Copy its join.secret here, and run: zetcd "
-                "rotate begin join.secret\nIf that member was lost before any other member had that file, "
-                f"append {recovery.ABANDONED} to the name of {each} in the archive. Do not delete that "
-                "file: a restore may need its disk key."
+                "another member has already started this rotation. Copy its join.secret to this machine and "
+                "run: zetcd rotate begin join.secret\nIf that member was lost before its join.secret was copied "
+                f"to any other member, rename {each} in the archive by appending {recovery.ABANDONED} to its "
+                "name. Do not delete the archived file, because a restore may need the disk key in it."
             )
 
 
@@ -121,18 +129,19 @@ def _require_others_well(client: Client, config: Config) -> None:
         if time.monotonic() > deadline:
             names = ", ".join(each.name or each.id for each in unwell)
             raise SetupError(
-                f"this step restarts the member, so all others must vote and keep up: repair or replace {names} first"
+                "this step restarts the local member, so all other members must be voters and fully caught up; "
+                f"repair or replace {names} first"
             )
         time.sleep(_POLL_SECONDS)
 
 
 def require_begun(secret: ClusterSecret, members: Sequence[Member]) -> None:
-    """Refuse unless every member accepts certificates of the newest authority."""
+    """Raise `SetupError` unless every member accepts certificates issued by the newest CA."""
     trusted = admin.client_authorities(secret.generations)
     for each in members:
         if not any(admin.accepts(url, secret.newest, trusted) for url in admin.client_urls([each])):
             raise SetupError(
-                f"{each.name} does not accept the new keys yet. Run there: zetcd rotate begin join.secret"
+                f"{each.name} does not accept the new keys yet. On that member, run: zetcd rotate begin join.secret"
             )
 
 
@@ -141,7 +150,7 @@ def _require_switched(secret: ClusterSecret, members: Sequence[Member]) -> None:
     for each in members:
         if all(admin.why_unreachable(url, context) for url in admin.client_urls([each])):
             raise SetupError(
-                f"{each.name} does not use the new keys yet. Run there: zetcd rotate switch"
+                f"{each.name} is not using the new keys yet. On that member, run: zetcd rotate switch"
             )
 
 

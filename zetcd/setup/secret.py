@@ -1,4 +1,4 @@
-"""Defines the keys that all machines of a cluster share, and their file ``join.secret``."""
+"""Defines the keys shared by all machines in a cluster, and the ``join.secret`` file that stores them."""
 
 from __future__ import annotations
 
@@ -18,7 +18,8 @@ from zetcd.setup.host import Host, Readers
 from zetcd.setup.report import SetupError, say
 
 DAY_SECONDS: Final = 86_400
-#: Authorities are long-lived, so that they are replaced only deliberately. Applications must be told of a new one.
+#: CA certificates are long-lived so that expiry does not force a replacement. Replacing a CA requires distributing the
+#: new certificate to applications.
 _AUTHORITY_SECONDS: Final = 30 * 365 * DAY_SECONDS
 FILE_BYTES_MAX: Final = 1024 * 1024
 
@@ -29,7 +30,7 @@ class _Confidential(msgspec.Struct, frozen=True):
 
 
 class Authority(_Confidential, frozen=True):
-    """A certificate authority, in PEM."""
+    """A certificate authority's PEM-encoded certificate and private key."""
 
     certificate: str
     key: str
@@ -38,22 +39,23 @@ class Authority(_Confidential, frozen=True):
         self.pair()
 
     def pair(self) -> authority.Pair:
-        """Return the authority, ready to sign."""
+        """Load the CA's certificate and private key for signing."""
         return authority.load_pair(self.certificate.encode(), self.key.encode())
 
 
 class Generation(_Confidential, frozen=True):
-    """The keys that one rotation replaces."""
+    """A set of keys that are rotated together."""
 
     number: int
-    #: The authority for connections between members.
+    #: The CA for connections between members.
     members: Authority
-    #: The authority for the client port. It signs client certificates and the members' server certificates.
+    #: The CA for the client port. It signs client certificates and the members' server certificates.
     clients: Authority
-    #: The members' key pair for the native protocol, as lines of their files.
+    #: The key pair that members use for the native protocol. Each key is stored exactly as it appears in its key file.
     native_secret: str
     native_public: str
-    #: The signing key for auth tokens. It replaces the default key, which is in the store and cannot be rotated.
+    #: The signing key for auth tokens. It is used instead of the default key, which is kept in the store and cannot be
+    #: rotated.
     token_key: str
 
     @property
@@ -63,62 +65,63 @@ class Generation(_Confidential, frozen=True):
 
 
 class Stage(IntEnum):
-    """How far a machine has adopted the newest generation."""
+    """The stage that a machine has reached in switching to the newest generation of keys."""
 
-    #: The machine trusts both generations, and presents the old one.
+    #: The machine trusts both the old and the new keys, but still authenticates with the old ones.
     BEGIN = 1
-    #: The machine trusts both generations, and presents the new one.
+    #: The machine trusts both the old and the new keys, and authenticates with the new ones.
     SWITCH = 2
-    #: The machine has only the new generation.
+    #: The machine trusts and uses only the new keys.
     FINISH = 3
 
 
 class ArchiveAccess(_Confidential, frozen=True):
-    """Where the archive is, and how a member writes to it."""
+    """The archive's location and the settings that a member needs to write to it."""
 
     url: str
-    #: The public half of the key in the recovery file.
+    #: The public key that matches the private key in the recovery file.
     recipient: str
-    #: The environment for an object store, with its credentials.
+    #: The environment variables for accessing the object store, including credentials.
     variables: dict[str, str] = {}
 
     @property
     def directory(self) -> Path | None:
-        """The archive's directory; None if it is in an object store."""
+        """The archive's directory, or None if the archive is in a remote object store."""
         return Path(self.url) if self.url.startswith("/") else None
 
 
 class ClusterSecret(_Confidential, frozen=True, kw_only=True):
-    """Everything that a machine needs to become a member."""
+    """All of the keys and settings that a machine needs to join the cluster."""
 
     format: Literal[1] = 1
-    #: The prefix of the certificate authorities' names. Rotations and restores keep it.
+    #: The prefix used in CA names. It is preserved across key rotations and restores.
     label: str
-    #: The cluster's id; 0 until the data of its first member is complete.
+    #: The cluster id, or 0 until the first member's data has been fully initialized.
     cluster_id: int = 0
-    #: The number of restores that have led to this cluster.
+    #: The number of times the cluster has been restored.
     restores: int = 0
-    #: Client URLs of some members, starting with this machine's.
+    #: The client URLs of the known members, with this machine's URL first. The list may be incomplete.
     endpoints: tuple[str, ...] = ()
     archive: ArchiveAccess
-    #: The trusted generations, the newest first.
+    #: The trusted key generations, newest first.
     generations: Annotated[tuple[Generation, ...], msgspec.Meta(min_length=1, max_length=2)]
     stage: Stage = Stage.FINISH
-    #: Every disk key that the cluster has had, newest first. Old keys are kept to decrypt old backups.
+    #: All disk keys that the cluster has ever used, newest first. Old keys are retained so that old backups can be
+    #: decrypted.
     disk_keys: Annotated[tuple[str, ...], msgspec.Meta(min_length=1)]
 
     @property
     def newest(self) -> Generation:
-        """The generation that remains after a rotation."""
+        """The newest key generation, which is the only one left once a rotation finishes."""
         return self.generations[0]
 
     @property
     def presented(self) -> Generation:
-        """The generation with which this machine identifies itself."""
+        """The key generation that this machine currently authenticates with."""
         return self.generations[-1] if self.stage is Stage.BEGIN else self.newest
 
     def text(self) -> str:
-        """Return the content of the file."""
+        """Serialize the secret in the ``join.secret`` file format."""
         return msgspec.json.format(msgspec.json.encode(self)).decode() + "\n"
 
     def save(self, host: Host) -> None:
@@ -127,7 +130,7 @@ class ClusterSecret(_Confidential, frozen=True, kw_only=True):
 
 
 def new_secret(archive: ArchiveAccess, now: float) -> ClusterSecret:
-    """Return random keys for a new cluster."""
+    """Generate a secret with random keys for a new cluster."""
     label = f"zetcd {secrets.token_hex(4)}"
     first = _new_generation(label, 1, now)
     return ClusterSecret(
@@ -136,7 +139,7 @@ def new_secret(archive: ArchiveAccess, now: float) -> ClusterSecret:
 
 
 def advanced(secret: ClusterSecret, now: float) -> ClusterSecret:
-    """Return the secret at the next stage of a rotation; after the last stage, a new rotation begins."""
+    """Return the secret for the next rotation stage, starting a new rotation if none is in progress."""
     replace = msgspec.structs.replace
     if secret.stage is Stage.BEGIN:
         return replace(secret, stage=Stage.SWITCH)
@@ -165,28 +168,31 @@ def _new_disk_key() -> str:
 
 
 def parse_secret(content: bytes, source: str) -> ClusterSecret:
-    """Parse the secret in ``content``. Error messages never quote the content."""
+    """Parse a cluster secret. Error messages never include any part of ``content``."""
     try:
         return msgspec.json.decode(content, type=ClusterSecret)
     except (msgspec.DecodeError, ValueError, RecursionError):
         raise SetupError(
-            f"{source} is not a join secret, is damaged, or comes from a later version: "
-            "copy join.secret from a member",
+            f"{source} is damaged, was written by a newer version, or is not a join secret; copy join.secret "
+            "from an existing member",
             ExitCode.CONFIG,
         ) from None
 
 
 def read_secret(path: Path) -> ClusterSecret:
-    """Return the secret in a file."""
+    """Read a cluster secret from a file."""
     with path.open("rb") as file:
         return parse_secret(file.read(FILE_BYTES_MAX), str(path))
 
 
 def own_secret(host: Host) -> ClusterSecret:
-    """Return this machine's secret, which must exist. Warn if the recovery file is still on the machine."""
+    """Load this machine's secret, which must exist, and warn if the recovery file is still on the machine."""
     if host.recovery_file.exists():
-        say(f"Warning: {host.recovery_file} decrypts the archive. Move it away from the cluster.")
+        say(
+            f"Warning: {host.recovery_file} can be used to decrypt the archive. Move it to a location outside "
+            "the cluster."
+        )
     if host.secret_file.exists() and (secret := read_secret(host.secret_file)).cluster_id:
         return secret
-    text = f"neither zetcd init nor zetcd join has finished in {host.directory}"
+    text = f"{host.directory} is not fully set up: neither zetcd init nor zetcd join has completed"
     raise SetupError(text, ExitCode.CONFIG)

@@ -10,7 +10,7 @@ from zetcd.setup.host import Host, program
 from zetcd.setup.secret import ArchiveAccess
 from zetcd.standby import variables
 
-#: The file with the object store's credentials. systemd reads it as root.
+#: The environment file that contains the object store credentials. systemd reads it as root.
 ARCHIVE_VARIABLES: Final = "archive.env"
 
 MEMBER: Final = """\
@@ -20,36 +20,36 @@ Wants=network-online.target
 After=network-online.target
 
 [Service]
-# Ready means: the member is part of the cluster and serves clients. A large log may take minutes to replay.
+# The member is ready once it has joined the cluster and is serving clients. Replaying a large log can take minutes.
 Type=notify
 TimeoutStartSec=infinity
 User=zetcd
 Group=zetcd
 ExecStart={command}
-# Does nothing, so that scripts of logrotate succeed: the member opens a new log file by itself.
+# Reloading is a no-op that lets logrotate scripts succeed. The member reopens its log file automatically.
 ExecReload=/bin/kill -HUP $MAINPID
 
 Restart=on-failure
 RestartSec=5
-# A person must look first: usage (2), configuration (3), corruption (4), data directory (7), removed (10).
+# These errors require manual action: usage (2), configuration (3), corruption (4), data directory (7), removed (10).
 RestartPreventExitStatus=2 3 4 7 10
 KillMode=mixed
-# A member that stops saves its store to the disk.
+# Allow time for the member to save its store to disk during shutdown.
 TimeoutStopSec=90
 
-# Makes /var/lib/zetcd, which belongs to the member alone.
+# Create /var/lib/zetcd, accessible only to the member.
 StateDirectory=zetcd
 StateDirectoryMode=0700
-# Makes /run/zetcd, which holds the store while it fits in memory. It must outlive a member that was killed.
+# Create /run/zetcd, where the store is kept while it fits in memory. It must be preserved if the member is killed.
 RuntimeDirectory=zetcd
 RuntimeDirectoryMode=0700
 RuntimeDirectoryPreserve=yes
-# Makes /var/log/zetcd, for log files and the audit log.
+# Create /var/log/zetcd for log files and the audit log.
 LogsDirectory=zetcd
 LogsDirectoryMode=0750
-# Each connection of a client is one descriptor.
+# Each client connection uses one file descriptor.
 LimitNOFILE=65536
-# Heartbeats run before other work: [raft] nice = -5.
+# Allow [raft] nice = -5, which gives heartbeats priority over other work.
 LimitNICE=-5
 OOMScoreAdjust=-900
 
@@ -92,7 +92,7 @@ WantedBy=multi-user.target
 _ARCHIVER: Final = """\
 [Unit]
 Description=Continuous backup of zetcd
-# A shutdown then stops the member first and the network last, so the last changes are archived.
+# At shutdown, stop after the member but before the network, so that the final changes are archived.
 Before=zetcd.service
 After=network.target
 {mounts}
@@ -104,9 +104,9 @@ ExecStart={command}
 
 Restart=on-failure
 RestartSec=5
-# A person must look first: usage (2), configuration (3), corruption (4), data directory (7).
+# These errors require manual action: usage (2), configuration (3), corruption (4), data directory (7).
 RestartPreventExitStatus=2 3 4 7
-# The member comes first.
+# Run at a lower priority than the member.
 Nice=10
 
 NoNewPrivileges=yes
@@ -160,12 +160,12 @@ def _word(text: str) -> str:
 
 
 def member_unit(host: Host) -> str:
-    """Return the text of ``zetcd.service``."""
+    """Return the contents of ``zetcd.service``."""
     return MEMBER.format(command=exec_line("supervise", str(host.config_file)))
 
 
 def standby_units(host: Host) -> dict[str, str]:
-    """Return the units of a standby's machine, by file name."""
+    """Return the systemd units for a standby machine, keyed by file name."""
     replicator = REPLICATOR.format(
         variables=host.directory / variables.FILE_NAME,
         command=exec_line("standby", "run", str(host.config_file)),
@@ -174,13 +174,13 @@ def standby_units(host: Host) -> dict[str, str]:
 
 
 def archiver_arguments(host: Host, access: ArchiveAccess) -> tuple[str, ...]:
-    """Return the archiver's command line, which has only the archive's public key."""
+    """Return the archiver's command-line arguments. The only key they contain is the archive's public key."""
     target = ("--to", access.url, "--recipient", access.recipient)
     return ("backup", "run", str(host.config_file), *target, "--keep", "7d", "--keep-daily", "30")
 
 
 def units_of(host: Host, access: ArchiveAccess) -> dict[str, str]:
-    """Return all units of a member's machine, by file name."""
+    """Return all systemd units for a machine that runs a member, keyed by file name."""
     return {
         "zetcd.service": member_unit(host),
         "zetcd-archive.service": _ARCHIVER.format(

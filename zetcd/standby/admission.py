@@ -1,7 +1,7 @@
-"""Turns authentication on at a standby as soon as its source has done so.
+"""Enables authentication on a standby as soon as it is enabled on the source.
 
-Copying the users takes a while, and is impossible for a replicator without credentials. The standby must not stay
-open meanwhile, so it enables authentication with the users that it already has.
+Copying the source's users takes time, and a replicator without credentials cannot copy them at all. To prevent
+unauthenticated access in the meantime, the standby enables authentication with whichever users it already has.
 """
 
 from __future__ import annotations
@@ -17,13 +17,14 @@ from zetcd.standby.source import CALL_SECONDS, Source, SourceError
 
 
 def close_like_source(source: Source, member: MemberSocket, status: StandbyStatus) -> None:
-    """Enable authentication if the source demands it; raises `SourceError` and `NotConnected`."""
+    """Enable authentication if the source requires it. May raise `SourceError` or `NotConnected`."""
     record = status.record
     if status.is_auth_enabled or not record.peer or not _demands_users(source, record.peer):
         return
     current = member.ask(StandbyQuery(wants_users=True))
     if current.users is not None:
-        # The revision was read before asking the source, so users copied since then take precedence.
+        # Use the auth revision that was read before querying the source, so that any users copied since then take
+        # precedence.
         users = replace(current.users, revision=record.users_revision, is_enabled=True)
         member.ask(ReplayRequest(record.peer, current.revision, users=users))
 
@@ -39,7 +40,10 @@ def _demands_users(source: Source, cluster_id: int) -> bool:
 
 
 def _cluster_id_of(source: Source) -> int:
-    """Get the cluster id from a watch, which includes the id even in a refusal, unlike other calls."""
+    """Get the source's cluster id by opening a watch.
+
+    Unlike other calls, a watch reports the cluster id even when the request is denied.
+    """
     request = pb.WatchRequest(create_request=pb.WatchCreateRequest(key=b"\0"))
     with closing(source.stream("Watch/Watch", request, pb.WatchResponse, ends=False)) as stream:
         answer = stream.next(CALL_SECONDS)

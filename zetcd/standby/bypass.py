@@ -1,6 +1,7 @@
 """Scans ``/proc`` for clients that connect to the local etcd directly instead of through the standby.
 
-The fence stops their writes, but etcd would still answer their reads and renew their leases.
+After a cutover, the fence blocks writes from these clients, but etcd would continue to serve their reads and renew
+their leases.
 """
 
 from __future__ import annotations
@@ -28,18 +29,21 @@ class _Socket(NamedTuple):
 
 
 class _Owners(NamedTuple):
-    #: The process of each socket, by inode. Only root sees the processes of other users.
+    #: Maps each socket inode to the pid of its owner. Only root can inspect other users' processes.
     pids: dict[str, int]
-    #: The processes of etcd's listeners; None stands for one that this user cannot see.
+    #: The pids that own etcd's listening sockets. None represents a process that the current user cannot inspect.
     etcd_pids: set[int | None]
     etcd_uids: set[int]
     member_uid: int
 
 
 def bypasses(port: int, member_uid: int, advertised: Collection[int]) -> Iterator[str]:
-    """Yield the ways in which clients can or do reach the etcd on ``port`` directly, each with a remedy.
+    """Yield a message for each way that clients can bypass the standby and reach etcd on ``port``.
 
-    ``advertised`` are etcd's former ports. It may still listen on one at an address that the standby has not taken.
+    Existing direct connections are also reported. Each message includes a suggested fix.
+
+    ``advertised`` contains etcd's original client ports. etcd may still be listening on one of them, using an address
+    that the standby has not taken over.
     """
     sockets = list(_sockets())
     listening = [each for each in sockets if each.state == _LISTENING]
@@ -63,8 +67,8 @@ def _public_listeners(listeners: Iterable[_Socket]) -> Iterator[str]:
     for each in listeners:
         if not each.host.is_loopback:
             yield (
-                f"etcd listens on {each.host}, port {each.port}, where other machines bypass the standby. "
-                "Restart it with only a loopback address in --listen-client-urls."
+                f"etcd is listening on {each.host} port {each.port}, so other machines can bypass the standby. "
+                "Restart etcd with only a loopback address in --listen-client-urls."
             )
 
 
@@ -74,8 +78,8 @@ def _kept_ports(former: Iterable[_Socket], owners: _Owners) -> Iterator[str]:
         is_etcds_user = each.uid in owners.etcd_uids - {owners.member_uid}
         if pid in owners.etcd_pids and (pid is not None or is_etcds_user):
             yield (
-                f"etcd also listens on {each.host}, port {each.port}, where clients bypass the standby. "
-                "Move that URL from its --listen-client-urls to this member's."
+                f"etcd is also listening on {each.host} port {each.port}, so clients can bypass the standby. "
+                "Remove that URL from etcd's --listen-client-urls and add it to this member's client URLs."
             )
 
 
@@ -84,14 +88,14 @@ def _direct_clients(clients: Iterable[_Socket], owners: _Owners, port: int) -> I
     for each in clients:
         pid = owners.pids.get(each.inode)
         if pid is None and each.uid not in {owners.member_uid, *owners.etcd_uids}:
-            found.add(f"a process of user {each.uid}")
-        # etcd is its own client, for its JSON gateway.
+            found.add(f"a process owned by user {each.uid}")
+        # Ignore etcd's own connections: its JSON gateway connects to the client port.
         elif pid is not None and pid not in owners.etcd_pids and (name := _foreign_name(pid)):
             found.add(f"{name} (pid {pid})")
     for client in sorted(found):
         yield (
-            f"{client} is connected to etcd's port {port} and bypasses the standby. "
-            "Point it to a URL that etcd advertises."
+            f"{client} is connected directly to etcd on port {port}, bypassing the standby. Configure that "
+            "client to use one of etcd's advertised URLs."
         )
 
 
@@ -111,7 +115,7 @@ def _address(text: str) -> tuple[ipaddress.IPv4Address | ipaddress.IPv6Address, 
 
 
 def _owners(inodes: set[str]) -> dict[str, int]:
-    """Return the process that owns each socket, where this user has permission to see it."""
+    """Map each socket inode to its owner's pid, skipping processes that the current user cannot inspect."""
     links = {f"socket:[{each}]": each for each in inodes}
     owners = {}
     for process in Path("/proc").glob("[0-9]*"):
@@ -123,7 +127,10 @@ def _owners(inodes: set[str]) -> dict[str, int]:
 
 
 def _foreign_name(pid: int) -> str:
-    """Return a process's name, or an empty string if it has exited or is a member, replicator or standby command."""
+    """Return the name of a process that is not part of zetcd.
+
+    Return an empty string if the process has exited, or if it is a member, a replicator or a standby command.
+    """
     try:
         name = Path(f"/proc/{pid}/comm").read_text(errors="replace").strip()
         arguments = Path(f"/proc/{pid}/cmdline").read_bytes()

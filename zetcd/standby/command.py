@@ -10,7 +10,7 @@ from zetcd.errors import NotConnected
 from zetcd.messages.standby import Outcome, StandbyQuery, StandbyStatus, SwitchRequest
 from zetcd.runtime.standby_socket import MemberSocket
 
-#: How long a command waits for the standby to elect a leader, or for an attempt to be settled.
+#: How long a command waits for the standby to elect a leader, or for the outcome of a cutover attempt to be resolved.
 PATIENCE_SECONDS: Final = 10.0
 AGAIN: Final = "Run this command again."
 
@@ -18,7 +18,7 @@ Say = Callable[[str], None]
 
 
 class NotDone(Exception):
-    """The command has not reached its goal; the text says why, and what to do."""
+    """Raised when a command cannot complete. The message explains why and what to do next."""
 
 
 def confirmed(member: MemberSocket) -> StandbyStatus:
@@ -28,8 +28,12 @@ def confirmed(member: MemberSocket) -> StandbyStatus:
         member.ask(StandbyQuery())
         while (status := member.ask(SwitchRequest(), PATIENCE_SECONDS)).outcome is not Outcome.DONE:
             if monotonic() >= end:
-                raise NotDone(f"The standby has no quorum: {status.reason}. See zetcd status.")
+                raise NotDone(
+                    f"The standby does not have a quorum: {status.reason}. Check zetcd status."
+                )
             sleep(0.1)
     except NotConnected as error:
-        raise NotDone(f"The standby does not answer: {error.detail}. See zetcd status.") from None
+        raise NotDone(
+            f"The standby is not responding: {error.detail}. Check zetcd status."
+        ) from None
     return status

@@ -1,4 +1,4 @@
-"""Compares a member's limits, authentication and listeners with the settings of the etcd that it will replace."""
+"""Compares a member's limits, authentication and listeners with those of the etcd member it will replace."""
 
 from __future__ import annotations
 
@@ -16,12 +16,12 @@ from zetcd.config.urls import CLIENT_SCHEMES, is_secure, names_file, parse_url
 
 
 class Difference(NamedTuple):
-    """Something that clients would notice after the cutover, or that the check could not see."""
+    """A difference that clients would notice after the cutover, or a property that could not be checked."""
 
     #: The name of the setting or other property that differs.
     code: str
     text: str
-    #: Whether it prevents the cutover. Otherwise it is only reported.
+    #: Whether this difference blocks the cutover. If False, it is only reported.
     blocks: bool = True
 
 
@@ -36,7 +36,11 @@ def _same_content(own: str, theirs: str) -> bool:
 
 
 def _same_tokens(own: str, theirs: str) -> bool:
-    """Clients with simple tokens log in again. A JWT may come from another issuer, so it must stay valid."""
+    """Return whether the member's ``auth-token`` setting is compatible with etcd's.
+
+    Clients that use simple tokens can just log in again. JWTs must remain valid, because they may have been issued by a
+    third party.
+    """
     ours, etcds = parse_auth_token(own), parse_auth_token(theirs)
     if ours is None or etcds is None:
         return etcds is None and bool(own) == bool(theirs)
@@ -51,7 +55,7 @@ def _enough_quota(own: int, theirs: int) -> bool:
 
 _Rules = dict[str, Callable[..., bool]]
 _TLS: Final = "client-transport-security."
-#: For each setting, how the member's value must relate to etcd's.
+#: Maps each setting to a function that checks whether the member's value is compatible with etcd's.
 _RULES: Final[_Rules] = {
     "max-txn-ops": operator.ge,
     "max-request-bytes": operator.ge,
@@ -73,7 +77,8 @@ _TLS_RULES: Final[_Rules] = {
     f"{_TLS}allowed-cn": _same_items,
     f"{_TLS}allowed-hostname": _same_items,
 }
-#: Settings whose differences break no client at the cutover, and may be intentional.
+#: Settings for which a mismatch is only advisory, because it does not break clients during the cutover and may be
+#: intentional.
 _ADVISED: Final[_Rules] = {
     "quota-backend-bytes": _enough_quota,
     "auth-token-ttl": operator.ge,
@@ -83,7 +88,7 @@ _ADVISED: Final[_Rules] = {
 
 
 def of_settings(config: Config, etcd: Config) -> Iterator[Difference]:
-    """Yield the settings with which the member would treat etcd's clients differently."""
+    """Yield each setting mismatch that would make the member behave differently from etcd for clients."""
     has_tls = any(map(is_secure, etcd.listen_client_urls))
     for key, fits in {**_RULES, **(_TLS_RULES if has_tls else {}), **_ADVISED}.items():
         own, theirs = map(operator.attrgetter(key.replace("-", "_")), (config, etcd))
@@ -91,15 +96,18 @@ def of_settings(config: Config, etcd: Config) -> Iterator[Difference]:
             if fits(own, theirs):
                 continue
         except (OSError, ValueError) as error:
-            yield Difference(key, f"The check could not compare {key}: {error}.", blocks=False)
+            yield Difference(key, f"Could not compare {key}: {error}.", blocks=False)
             continue
-        text = f"{key} is {_shown(theirs)} in etcd, but {_shown(own)} in this member"
+        text = f"{key} is set to {_shown(theirs)} in etcd but {_shown(own)} on this member"
         if fits is _same_content and own and theirs:
-            text += ", and the two files differ"
+            text += ", and the two files have different contents"
         if key in _ADVISED:
             yield Difference(key, f"{text}.", blocks=False)
         else:
-            yield Difference(key, f"{text}. Give every member etcd's value, and restart it.")
+            yield Difference(
+                key,
+                f"{text}. Change the setting on every member to match etcd, then restart the members.",
+            )
 
 
 def _shown(value: object) -> str:
@@ -107,31 +115,31 @@ def _shown(value: object) -> str:
 
 
 def of_listeners(config: Config, etcd: Config) -> Iterator[Difference]:
-    """Yield the client URLs of the etcd behind ``pass-to`` that the member does not serve."""
+    """Report each client URL that is served by the proxied etcd but not by this member."""
     port = pass_target(config).port
     for url in (*etcd.listen_client_urls, *etcd.listen_client_http_urls):
         if names_file(url) or parse_url(url, CLIENT_SCHEMES).port != port:
             yield Difference(
                 "etcd-listener",
-                f"etcd also serves clients at {url}, where they bypass the standby. "
-                "Point them to a URL that etcd advertises, and restart etcd without this one.",
+                f"etcd also listens on {url}, so clients can bypass the standby. Switch those clients to one of "
+                "etcd's advertised URLs, then restart etcd without the extra URL.",
             )
         elif all(is_secure(url) != is_secure(each) for each in config.listen_client_urls):
             yield Difference(
                 "listen-client-urls",
-                f"etcd serves clients at {url}, but listen-client-urls of this member has no URL with that scheme.",
+                f"etcd serves clients at {url}, but none of this member's listen-client-urls use the same scheme.",
             )
 
 
 def demands_certificates(config: Config) -> bool:
-    """Return whether the member's TLS ports refuse a client that has no certificate."""
+    """Return whether the member requires a client certificate on its TLS ports."""
     security = config.client_transport_security
     is_asked = bool(security.trusted_ca_file) or security.client_cert_auth
     return is_asked and any(map(is_secure, config.listen_client_urls))
 
 
 def open_ports(config: Config, *, has_users: bool) -> Iterator[Difference]:
-    """Yield the ports that etcd did not have and that bypass client certificate checks."""
+    """Report each port that skips client certificate checks and was not exposed by etcd."""
     if not demands_certificates(config):
         return
     listeners = {
@@ -139,16 +147,16 @@ def open_ports(config: Config, *, has_users: bool) -> Iterator[Difference]:
         "standby.listen-urls": config.standby.listen_urls,
     }
     found = [
-        (key, url, "Use https there.")
+        (key, url, "Change that URL to use https.")
         for key, listened in listeners.items()
         for url in listened
         if url.startswith("http://")
     ]
     if config.gateway.native_processes and not config.native_client_keys_file:
-        step = "Set [gateway] native-processes = 0, or native-client-keys-file, on every member."
+        step = "On every member, either set [gateway] native-processes = 0 or configure native-client-keys-file."
         urls = [each for each in config.listen_native_client_urls if each.startswith("tcp://")]
         found += [("listen-native-client-urls", url, step) for url in urls]
-    who = "users with a password alone" if has_users else "anybody"
+    who = "users with only a password" if has_users else "anybody"
     for key, url, step in found:
-        text = f"etcd demands a client certificate, but this member admits {who} at {url} ({key})."
+        text = f"etcd requires a client certificate, but this member allows {who} to connect to {url} ({key})."
         yield Difference(key, f"{text} {step}")

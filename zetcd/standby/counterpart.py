@@ -1,4 +1,7 @@
-"""Polls the other cluster's role, even from a primary, and carries out the decisions of `two_primaries`."""
+"""Polls the other cluster for its role and acts on the decisions made by `two_primaries`.
+
+Polling continues even when the local cluster is a primary.
+"""
 
 from __future__ import annotations
 
@@ -28,27 +31,32 @@ from zetcd.runtime.standby_socket import MemberSocket
 from zetcd.standby.source import Source, SourceError
 from zetcd.standby.two_primaries import Side, conflict_between, own_step_down, step_down
 
-#: Reconnect after this time, because an open connection would not reveal that a certificate has expired.
+#: How often to reconnect. An expired certificate would go unnoticed on a connection that stayed open.
 _CONNECTION_SECONDS: Final = 5.0
-#: The polling interval after a refusal or a conflict. Each poll costs a log-in or a log entry.
+#: The polling interval after access is denied or a conflict is found. In these cases, each poll costs a login attempt
+#: or a log entry.
 _SLOW_SECONDS: Final = 2.0
-#: The polling interval if the URLs lead to an etcd, or to this cluster itself, as they do after a migration from etcd.
+#: The polling interval when the source URLs point to etcd or back to this cluster. The latter happens after a migration
+#: from etcd.
 _IDLE_SECONDS: Final = 10.0
 
 
 class CounterpartProbe:
-    """One replicator's view of the cluster at ``--from``."""
+    """A replicator's view of the cluster specified by ``--from``."""
 
     def __init__(self, config: Config) -> None:
         security = config.client_transport_security
         self._demands_certificates = security.client_cert_auth or bool(security.trusted_ca_file)
         self._log: structlog.stdlib.BoundLogger = structlog.get_logger()
         self._connected_at = self._next_at = 0.0
-        #: The result of the last poll; None if nothing is known.
+        #: The result of the latest poll, or None if the other cluster's state is unknown.
         self.found: Counterpart | None = None
 
     def poll(self, source: Source, member: MemberSocket) -> None:
-        """Compare the roles of both clusters, and stop one that was replaced. Call it twice a second."""
+        """Compare the roles of the two clusters, and stop any primary that has been replaced.
+
+        Call this method twice per second.
+        """
         now, reason = monotonic(), ""
         if now < self._next_at:
             return
@@ -79,7 +87,8 @@ class CounterpartProbe:
             return None if other is None else Counterpart(other.cluster_id)
         if conflict_between(own, other) is Conflict.NONE:
             return Counterpart(other.cluster_id)
-        # The member may be behind, or the roles may have been exchanged between the two queries.
+        # Confirm the conflict before acting on it. The local member may be lagging, or the clusters may have swapped
+        # roles between the two queries.
         status = member.ask(SwitchRequest())
         if status.outcome is not Outcome.DONE or status.record != own.record:
             return self.found
@@ -93,7 +102,7 @@ class CounterpartProbe:
     def _stop_replaced(
         self, source: Source, member: MemberSocket, status: StandbyStatus, other: Side
     ) -> bool:
-        """Send the next request to whichever cluster was replaced; return whether it was executed."""
+        """Send the next step-down request to the cluster that was replaced, and return whether it succeeded."""
         own = _side_of(status)
         is_protected = status.is_auth_enabled or self._demands_certificates
         if request := step_down(other, own):
@@ -121,7 +130,7 @@ def _side_of(status: StandbyStatus) -> Side:
 
 
 def _other_side(source: Source, own: Side) -> Side | None:
-    """Return the other cluster; None if its role cannot be known."""
+    """Return the other cluster's state, or None if its role cannot be determined."""
     answer = source.call_if_served(ClusterRoleRequest(), ClusterRoleResponse)
     if answer is None:
         return _side_without_role(source, own)
@@ -138,8 +147,11 @@ def _other_side(source: Source, own: Side) -> Side | None:
 
 
 def _side_without_role(source: Source, own: Side) -> Side | None:
-    """An etcd, or a zetcd before 0.5.0, counts as a primary if it answers a linearizable read."""
-    # An etcd that a cutover has fenced answers reads too.
+    """Infer the state of a cluster that does not report its role (etcd, or zetcd before 0.5.0).
+
+    Such a cluster is assumed to be a primary if it serves a linearizable read.
+    """
+    # A successful read proves nothing after a cutover, because etcd still serves reads while it is fenced.
     if not own.takes_writes or (own.record.revision and not own.record.is_forced):
         return None
     try:

@@ -1,16 +1,19 @@
-"""Decides the steps of a cutover while clients are paused, and the cleanup after each attempt. It does no I/O.
+"""Decides which cutover steps to run while clients are paused, and how to clean up after each attempt.
+
+This module performs no I/O.
 
     HOLD ──► CONFIRM ──► FENCE ──► DRAIN ──► RECONCILE ──► VERIFY ──► PROMOTE ──► END
       └─────────┴──────────┴─────────┴───────────┴───────────┴─── a failure ───────┘
 
-The outcome of a finished attempt may be unknown, because its PROMOTE request may still be in flight. `settle` resolves
-this by trying to abandon the attempt. The replicators also call `settle`, so the command can safely die at any moment.
+An attempt can end with an unknown outcome, because its PROMOTE request may still be in flight. `settle` resolves the
+ambiguity by trying to abandon the attempt. The replicators also call `settle`, so it is safe for the cutover command to
+crash at any point.
 
 Invariants
-    - A fence is lifted only if the standby's log shows that its attempt can never promote.
-    - The source's last revision is read after the promoting attempt has fenced the source.
+    - A fence is lifted only once the standby's log shows that the corresponding cutover attempt can no longer succeed.
+    - The attempt that promotes the standby reads the source's final revision only after fencing the source.
 
-``tests/search/cutover.py`` tries every order of these steps.
+``tests/search/cutover.py`` explores every interleaving of the cutover steps.
 """
 
 from __future__ import annotations
@@ -30,24 +33,28 @@ from zetcd.messages.standby import (
     SwitchRequest,
 )
 
-#: An attempt that has not promoted within this time is abandoned, so that clients wait for less than 2 s either way.
+#: An attempt is abandoned if it has not promoted the standby within this time. As a result, clients are paused for less
+#: than 2 s whether or not the attempt succeeds.
 PAUSE_SECONDS_MAX: Final = 1.6
-#: A hold that lasts this long is assumed to belong to a command that has died.
+#: If clients have been paused for this long, the cutover command is assumed to have died.
 HOLD_SECONDS_MAX: Final = 3.0
 
 
 class Step(Enum):
-    """The next step of an attempt. The standby answers with a `StandbyStatus`, the source with a `SourceState`."""
+    """A step in a cutover attempt.
+
+    Steps that run on the standby produce a `StandbyStatus`, and steps that run on the source produce a `SourceState`.
+    """
 
     HOLD = "holding the clients"
-    #: Poll the standby until all its members have confirmed the hold.
+    #: Poll the standby until all of its members have confirmed that they are holding client requests.
     CONFIRM = "waiting for the members to confirm the hold"
     FENCE = "fencing the source"
-    #: Poll the standby until it has the source's last revision.
+    #: Poll the standby until it has replicated the source's final revision.
     DRAIN = "waiting for the last revisions"
     #: Copy the source's leases, and compare its users with the standby's.
     RECONCILE = "copying the leases"
-    #: Poll the source until all its members know of the fence.
+    #: Poll the source until all of its members have seen the fence.
     VERIFY = "checking the fence"
     PROMOTE = "promoting the standby"
     END = "ended"
@@ -58,17 +65,19 @@ class SourceState:
     """The state of a source, read through its Raft log."""
 
     revision: Revision
-    #: This standby's attempts that currently fence the source.
+    #: The attempt number of each fence that this standby currently has on the source.
     fences: tuple[int, ...] = ()
-    #: Other reasons why the source cannot serve, as text: alarms, another standby's hold, or being a standby itself.
+    #: Messages describing any other reasons why the source cannot serve clients: it has an active alarm, it is held by
+    #: another standby, or it is a standby itself.
     obstacles: tuple[str, ...] = ()
-    #: A zetcd source's last attempt number. `unconfirmed` names its members that have not yet confirmed the hold.
+    #: The latest cutover attempt number, if the source is zetcd. `unconfirmed` lists the source members that have not
+    #: confirmed the hold yet.
     attempt: int = 0
     unconfirmed: tuple[str, ...] = ()
     is_standby: bool = False
 
     def has_stopped_at(self, revision: Revision) -> bool:
-        """Return whether the source refuses writes, and has accepted none since the cutover at ``revision``."""
+        """Return whether the source is rejecting writes and has accepted none since the cutover at ``revision``."""
         return self.is_standby or (bool(self.fences) and self.revision == revision)
 
 
@@ -80,24 +89,25 @@ class Attempt:
     #: The source's cluster id.
     source: int
     step: Step = Step.HOLD
-    #: The source's last revision, from `Step.DRAIN` on.
+    #: The source's final revision. It is set once the attempt reaches `Step.DRAIN`.
     last: Revision = 0
-    #: What the current step is waiting for. At `Step.END`, this is the reason for a failure.
+    #: A description of what the current step is waiting for. At `Step.END`, it gives the reason for the failure, if
+    #: any.
     reason: str = ""
-    #: Whether another command owns the hold, so that this one must not touch it.
+    #: Whether clients were paused by another cutover command. If so, this command must not release them.
     is_second: bool = False
 
     def switch(self) -> SwitchRequest:
-        """Return the request of `Step.HOLD` or `Step.PROMOTE`."""
+        """Return the request to send for `Step.HOLD` or `Step.PROMOTE`."""
         action = SwitchAction.HOLD if self.step is Step.HOLD else SwitchAction.PROMOTE
         return SwitchRequest(action, self.number, self.source, self.last)
 
     def failed(self, reason: str) -> Attempt:
-        """Return the attempt's state after its step has failed or timed out."""
+        """Return the attempt's new state after the current step fails or times out."""
         return replace(self, step=Step.END, reason=f"{self.step.value}: {reason}")
 
     def after(self, answer: StandbyStatus | SourceState) -> Attempt:
-        """Return the attempt's state after this answer. If the step is unchanged, the caller repeats it."""
+        """Return the attempt's new state after a response. If the step has not advanced, the caller repeats it."""
         if isinstance(answer, SourceState):
             return self._after_source(answer)
         record = answer.record
@@ -107,13 +117,15 @@ class Attempt:
         if self.step is Step.PROMOTE:
             return self._next()
         if (record.attempt, record.phase) != (self.number, Phase.HELD):
-            return self.failed("a replicator or another command has ended this attempt")
+            return self.failed("this attempt was aborted by a replicator or another command")
         if self.step is Step.CONFIRM:
             missing = unconfirmed(record, [each.id for each in answer.members])
             names = [each.name or f"{each.id:x}" for each in answer.members if each.id in missing]
             return self._next(_without(names))
         if self.step is Step.DRAIN and answer.revision < self.last:
-            return self._next(f"the standby has revision {answer.revision} of {self.last}")
+            return self._next(
+                f"the standby is at revision {answer.revision} and needs to reach {self.last}"
+            )
         return self._next()
 
     def _after_source(self, state: SourceState) -> Attempt:
@@ -125,7 +137,7 @@ class Attempt:
             return replace(self._next(), last=state.revision)
         if state.revision != self.last:
             return self.failed(
-                f"the source has moved from revision {self.last} to {state.revision}"
+                f"the source's revision changed from {self.last} to {state.revision}"
             )
         return self._next(_without(list(state.unconfirmed)))
 
@@ -140,10 +152,12 @@ def _without(names: list[str]) -> str:
 
 
 def begin(record: StandbyRecord, source: SourceState) -> Attempt | None:
-    """Return an attempt whose number neither cluster has used; None if another attempt is in progress.
+    """Create an attempt with a number that neither cluster has used.
 
-    A number chosen during another attempt's fence could exceed the promoting attempt's, and would then hold the new
-    primary.
+    Return None if another attempt is already in progress.
+
+    An attempt must not start while another attempt's fence is in place. Otherwise, it could get a higher number than
+    the attempt that promotes the standby, and would then put the new primary on hold.
     """
     if not record.is_standby or record.phase is not Phase.OPEN or source.fences or source.obstacles:
         return None
@@ -152,14 +166,14 @@ def begin(record: StandbyRecord, source: SourceState) -> Attempt | None:
 
 @dataclass(frozen=True, slots=True)
 class Lift:
-    """Lifts the fence of an attempt at the source."""
+    """An action that removes a cutover attempt's fence from the source."""
 
     attempt: int
 
 
 @dataclass(frozen=True, slots=True)
 class Demote:
-    """Makes a zetcd source the standby of the cluster that has taken its place."""
+    """An action that turns a zetcd source into a standby of the cluster that replaced it."""
 
     attempt: int
     revision: Revision
@@ -170,12 +184,12 @@ def settle(
 ) -> tuple[SwitchRequest | Lift | Demote, ...]:
     """Return the next cleanup actions, if any.
 
-    The caller runs them in order until one fails, and then calls this function again.
+    The caller runs the actions in order, stopping at the first failure, and then calls this function again.
 
     Args:
-        record: the standby's record, which may be stale.
+        record: the standby's role record, which may be stale.
         fences: `SourceState.fences`, which may be stale.
-        overdue: an attempt that is to be abandoned if it still holds.
+        overdue: the number of an attempt to abandon if it is still holding client requests.
     """
     attempt = record.attempt
     if not record.is_standby:

@@ -1,4 +1,7 @@
-"""Fences a source, and carries out `cutover.settle`. It uses the CORRUPT alarm for etcd, and a hold for zetcd."""
+"""Fences the source cluster and runs the cleanup actions returned by `cutover.settle`.
+
+An etcd source is fenced by raising the CORRUPT alarm, and a zetcd source by putting it on hold.
+"""
 
 from __future__ import annotations
 
@@ -13,17 +16,18 @@ from zetcd.runtime.standby_socket import MemberSocket
 from zetcd.standby.cutover import HOLD_SECONDS_MAX, Demote, Lift, SourceState, at_zetcd, settle
 from zetcd.standby.source import CALL_SECONDS, Source, SourceError
 
-#: The fence alarm's member id is the standby's cluster id, with these bits replaced by the attempt number.
+#: The bits that store the attempt number in a fence alarm's member id. The remaining bits come from the standby's
+#: cluster id.
 _ATTEMPT_BITS: Final = (1 << 24) - 1
-#: Initial timeout of each call after an attempt. It is short because clients may be waiting, and another member may
-#: answer.
+#: The initial timeout for each cleanup call after a cutover attempt. It is short because clients may be blocked and a
+#: different member may be able to respond.
 _SETTLE_SECONDS: Final = 1.0
-#: How long a new primary waits before retrying if its source's address leads to a different cluster.
+#: How long a newly promoted primary waits before retrying if the source's address points to a different cluster.
 _ELSEWHERE_SECONDS: Final = 60.0
 
 
 class Fence:
-    """Sets, reads and lifts one standby's fences at its source. Every method can raise `SourceError`."""
+    """Sets, reads and lifts a standby's fences on its source cluster. Any method may raise `SourceError`."""
 
     def __init__(self, source: Source, standby: StandbyStatus) -> None:
         self._source = source
@@ -33,7 +37,7 @@ class Fence:
         self.patience = _SETTLE_SECONDS
 
     def is_zetcd(self, seconds: float = CALL_SECONDS) -> bool:
-        """Return whether the source is a zetcd that supports holds."""
+        """Return whether the source is running a version of zetcd that can pause its clients for a cutover."""
         if self._is_zetcd is None:
             try:
                 self._switch(SwitchRequest(), seconds)
@@ -45,7 +49,10 @@ class Fence:
         return self._is_zetcd
 
     def is_outdated(self) -> bool:
-        """Return whether the source is a zetcd too old for holds. An alarm would not stop its native clients."""
+        """Return whether the source is running a version of zetcd that is too old to pause its clients.
+
+        Such a source cannot be fenced with an alarm either, because the alarm would not block its native clients.
+        """
         try:
             if self.is_zetcd():
                 return False
@@ -58,11 +65,11 @@ class Fence:
         return True
 
     def state(self, seconds: float = CALL_SECONDS) -> SourceState:
-        """Return the source's fences, and a revision that was read after them."""
+        """Read the source's fences and then its revision, in that order, and return both."""
         alarms = self._alarm(pb.AlarmRequest(), seconds).alarms
         ours = [each for each in alarms if self._is_fence(each)]
         obstacles = tuple(
-            f"the source has the alarm {pb.AlarmType.Name(each.alarm)} for member {each.memberID:x}"
+            f"the source has an active {pb.AlarmType.Name(each.alarm)} alarm on member {each.memberID:x}"
             for each in alarms
             if each not in ours
         )
@@ -72,21 +79,24 @@ class Fence:
         return SourceState(self.revision(seconds), fences, obstacles)
 
     def revision(self, seconds: float = CALL_SECONDS) -> int:
-        """Return the revision of a linearizable read."""
+        """Return the source's current revision, using a linearizable read."""
         request = pb.RangeRequest(key=b"\0", count_only=True)
         header = self._source.call("KV/Range", request, pb.RangeResponse, seconds).header
         self.check_cluster(header.cluster_id)
         return header.revision
 
     def may_be_raised(self, seconds: float) -> bool:
-        """Return whether the etcd member reports any alarm. Unlike `state`, this writes no log entry."""
+        """Return whether the etcd member reports any alarms. Unlike `state`, this does not write a log entry."""
         status = self._source.call(
             "Maintenance/Status", pb.StatusRequest(), pb.StatusResponse, seconds
         )
         return bool(status.errors)
 
     def send(self, order: int | Lift | Demote, seconds: float) -> str:
-        """Ask the source to fence itself, lift a fence or become a standby; return the reason if a zetcd refuses."""
+        """Ask the source to fence itself, lift a fence or become a standby.
+
+        Return the reason if a zetcd source rejects the request, or an empty string otherwise.
+        """
         if self.is_zetcd(seconds):
             return self._switch(at_zetcd(order, self._own), seconds).refusal
         assert not isinstance(order, Demote)
@@ -100,9 +110,12 @@ class Fence:
         return ""
 
     def check_cluster(self, cluster_id: int) -> None:
-        """Reject a response from another cluster, as the source's addresses lead to the standby after a cutover."""
+        """Raise `SourceError` if a response came from a cluster other than the source.
+
+        This can happen after a cutover, when the source's addresses point to the former standby.
+        """
         if cluster_id != self.peer:
-            text = f"it is cluster {cluster_id:x}, and the source is cluster {self.peer:x}"
+            text = f"the response came from cluster {cluster_id:x}, but the source is cluster {self.peer:x}"
             error = SourceError(self._source.endpoint, Code.FAILED_PRECONDITION, text)
             self._source.leave()
             raise error
@@ -113,9 +126,9 @@ class Fence:
     def _held(self, answer: SwitchResponse, obstacles: tuple[str, ...]) -> SourceState:
         is_held = answer.phase is not Phase.OPEN and not answer.is_standby
         if answer.is_standby:
-            obstacles += (f"the source is itself a standby, of cluster {answer.peer:x}",)
+            obstacles += (f"the source is itself a standby of cluster {answer.peer:x}",)
         elif is_held and answer.peer != self._own:
-            obstacles += (f"the source is held for a cutover to cluster {answer.peer:x}",)
+            obstacles += (f"the source is on hold for a cutover to cluster {answer.peer:x}",)
         fences = (answer.attempt,) if is_held and answer.peer == self._own else ()
         revision = answer.header.revision
         return SourceState(
@@ -136,17 +149,20 @@ class Fence:
 def settle_once(
     fence: Fence, member: MemberSocket, status: StandbyStatus, overdue: int = 0
 ) -> list[str]:
-    """Run the next cleanup actions after an attempt, and describe them. An empty result means all is settled.
+    """Run the next cleanup actions for a cutover attempt, and return a description of each.
+
+    An empty list means that there is nothing left to clean up.
 
     Raises:
-        SourceError: the source does not answer.
-        ZetcdError: the member does not answer.
+        SourceError: the source did not respond.
+        ZetcdError: the member did not respond.
     """
     try:
         return _settle(fence, member, status, overdue)
     except SourceError as error:
         if error.code is Code.DEADLINE_EXCEEDED:
-            # The next call needs a new handshake and perhaps a log-in, which may never fit into the old timeout.
+            # Increase the timeout. The next call requires a new handshake and possibly a login, so it might never
+            # complete within the current timeout.
             fence.patience = min(2 * fence.patience, CALL_SECONDS)
         raise
 
@@ -173,7 +189,7 @@ def _settle(fence: Fence, member: MemberSocket, status: StandbyStatus, overdue: 
 
 
 class Caretaker:
-    """Cleans up, on behalf of a replicator, after a cutover command that has died."""
+    """Runs inside a replicator and cleans up if a cutover command dies before finishing."""
 
     def __init__(self) -> None:
         self._fence: Fence | None = None
@@ -183,7 +199,10 @@ class Caretaker:
         self._next_at = 0.0
 
     def poll(self, source: Source, member: MemberSocket, status: StandbyStatus) -> list[str]:
-        """Run and describe the cleanup that is due. Call this twice a second; the next call retries any failure."""
+        """Run any cleanup actions that are due, and return a description of each.
+
+        Call this method twice per second. Failed actions are retried on the next call.
+        """
         record = status.record
         seen = (source, record.is_standby, record.attempt, record.phase)
         if seen != self._seen or self._fence is None:
@@ -195,12 +214,13 @@ class Caretaker:
         done: list[str] = []
         try:
             done = settle_once(self._fence, member, status, record.attempt * is_old)
-            # A delayed fence request can take effect only on etcd, and matters only while this cluster is a standby.
+            # Keep polling only if a delayed fence request could still cause harm. Such a request can take effect only
+            # on etcd, and matters only while this cluster is a standby.
             is_over = not done and record.phase is Phase.OPEN
             if is_over and (not record.is_standby or self._fence.is_zetcd()):
                 self._next_at = float("inf")
         except SourceError as error:
-            # The etcd's addresses now lead to this cluster, where each query would cost a log entry.
+            # Back off if etcd's former addresses now point to this cluster, because every query would add a log entry.
             is_primary = record.phase is Phase.OPEN and not record.is_standby
             if is_primary and error.code is Code.FAILED_PRECONDITION:
                 self._next_at = monotonic() + _ELSEWHERE_SECONDS

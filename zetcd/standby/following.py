@@ -1,10 +1,10 @@
-"""Decides what a replicator proposes, and how far behind its member is. It does no I/O.
+"""Decides what a replicator should propose and tracks its member's replication lag, without any I/O.
 
 Invariants
     - The buffer holds complete, consecutive revisions from a single cluster.
-    - A watch starts at a revision that is known already. That one is compared and never replayed: a source that has
-      compacted there may leave out some of its events.
-    - Nothing is proposed before the member has been compared with the watch.
+    - Every watch starts at a revision that the replicator has already seen. That revision is only used for comparison
+      and is never replayed, because the source may omit some of its events if it has been compacted at that revision.
+    - Nothing is proposed until the member's store has been checked against the events from the watch.
 """
 
 from __future__ import annotations
@@ -29,39 +29,43 @@ from zetcd.messages.standby import (
 
 BUFFER_BYTES_MAX: Final = 1024 * 1024 * 1024
 BATCH_BYTES_MAX: Final = 512 * 1024
-#: After this time without progress, a replicator proposes even if its member does not lead.
+#: If replication makes no progress for this long, a replicator starts proposing even if its member is not the leader.
 STEP_IN_SECONDS: Final = 2.0
-#: Obstacles that last less than this are considered transient. An election in either cluster takes less time.
+#: Failures that clear within this time are considered transient. This is long enough to cover an election in either
+#: cluster.
 _PASSING_SECONDS: Final = 5.0
 _PASSING: Final = (Obstacle.UNREACHABLE, Obstacle.REFUSED)
-#: Obstacles that last until the member's state changes, so retrying would not help.
+#: Failures that persist until the member's state changes, so there is no point in retrying.
 _FINAL: Final = (Obstacle.COMPACTED, Obstacle.DIVERGED, Obstacle.TOO_LARGE)
-#: The source's state counts as unknown after this long without a response. It is polled twice a second.
+#: The source's state is considered unknown after this long without a response. The source is polled twice per second.
 _SILENCE_SECONDS: Final = 2.0
 #: The memory overhead of an event, in addition to its encoded size.
 _EVENT_BYTES: Final = 400
-#: Maximum number of revisions whose time is kept. Beyond it, the lag only becomes less precise.
+#: The maximum number of revision timestamps to track. Exceeding the limit only makes the reported lag less precise.
 _MARKS_MAX: Final = 10_000
 
 
 class Obstructed(Exception):
-    """Something keeps the replicator from following."""
+    """Raised when the replicator is unable to replicate from the source."""
 
     def __init__(self, obstacle: Obstacle, detail: str = "", private: str = "") -> None:
-        """Keep the cause. ``detail`` is public; ``private`` may name keys and addresses, and is only logged."""
+        """Record the cause of the failure.
+
+        ``detail`` is reported publicly. ``private`` may contain keys and addresses, so it is only logged.
+        """
         super().__init__(obstacle, detail, private)
         self.obstacle, self.detail, self.private = obstacle, detail, private
 
 
 class Origin(NamedTuple):
-    """The cluster to which a watch is connected."""
+    """Identifies the cluster that a watch is connected to."""
 
     cluster_id: int
     member_ids: frozenset[NodeID]
 
 
 class Buffered(NamedTuple):
-    """One revision of the source."""
+    """A revision received from the source and buffered for replay."""
 
     revision: Revision
     events: tuple[Event, ...]
@@ -78,32 +82,46 @@ class Buffered(NamedTuple):
 
 
 def check_origin(origin: Origin, status: StandbyStatus) -> None:
-    """Raise `Obstructed` unless ``origin`` is the standby's source. A snapshot identifies it only by its members."""
+    """Raise `Obstructed` unless ``origin`` is the standby's source.
+
+    A newly seeded standby recognizes its source by member ids, because a snapshot does not identify the cluster in any
+    other way.
+    """
     record, found = status.record, f"cluster {origin.cluster_id:x}"
     if origin.cluster_id == status.cluster_id:
         raise Obstructed(Obstacle.WRONG_SOURCE, f"{found} is the standby itself")
     if record.peer and record.peer != origin.cluster_id:
-        raise Obstructed(Obstacle.WRONG_SOURCE, f"it is {found}, not {record.peer:x}")
+        raise Obstructed(
+            Obstacle.WRONG_SOURCE, f"connected to {found}, but expected {record.peer:x}"
+        )
     if not record.peer and origin.member_ids.isdisjoint(record.source_members):
-        raise Obstructed(Obstacle.WRONG_SOURCE, f"{found} has none of the snapshot's members")
+        raise Obstructed(
+            Obstacle.WRONG_SOURCE, f"{found} contains none of the members listed in the snapshot"
+        )
 
 
 def are_users_newer(record: StandbyRecord, revision: int, *, is_enabled: bool) -> bool:
-    """Return whether the source's users are newer. Enabling authentication does not raise etcd's auth revision."""
+    """Return whether the source's auth data is newer than the standby's copy.
+
+    The enabled flag is compared too, because enabling authentication does not increment etcd's auth revision.
+    """
     return (revision, is_enabled) > (record.users_revision, record.users_enabled)
 
 
 class Joiner:
-    """Assembles the responses of one watch into complete revisions."""
+    """Reassembles watch responses into complete revisions."""
 
     def __init__(self, start: Revision, bytes_max: int) -> None:
-        """Start at the watch's first revision. Each later revision may take up to ``bytes_max`` when encoded."""
+        """Initialize the joiner for a watch that begins at revision ``start``.
+
+        The encoded size of each subsequent revision must not exceed ``bytes_max``.
+        """
         self._start, self._bytes_max = start, bytes_max
         self._events: list[Event] = []
         self._revision = self._size = 0
 
     def join(self, events: Iterable[Event], *, is_fragment: bool) -> list[tuple[Event, ...]]:
-        """Return the revisions that a response completes.
+        """Add the events from a watch response, and return any revisions that are now complete.
 
         Raises:
             Obstructed: a revision is too large.
@@ -117,39 +135,44 @@ class Joiner:
             if self._size <= self._bytes_max:
                 self._events.append(event)
             elif self._revision > self._start:
-                detail = f"revision {self._revision} has more than {self._bytes_max:,} bytes"
+                detail = f"revision {self._revision} is larger than {self._bytes_max:,} bytes"
                 raise Obstructed(Obstacle.TOO_LARGE, detail)
         if not is_fragment:
             whole.append(self._take())
         return [each for each in whole if each]
 
     def _take(self) -> tuple[Event, ...]:
-        """Return the events of the assembled revision. An oversized first revision of a watch yields no events."""
+        """Return and clear the events collected for the current revision.
+
+        If the watch's first revision exceeds the size limit, no events are returned for it.
+        """
         events = tuple(self._events) if self._size <= self._bytes_max else ()
         self._events, self._size = [], 0
         return events
 
 
 class Follower:
-    """What one replicator knows: the member's state, and the revisions of the source that the member lacks."""
+    """Tracks the local member's status and buffers source revisions until the member has applied them."""
 
     def __init__(self, now: float, buffer_bytes_max: int = BUFFER_BYTES_MAX) -> None:
-        #: The member's status; None if it does not answer.
+        #: The member's status, or None if the member is not responding.
         self.status: StandbyStatus | None = None
-        #: Whether the cluster was a primary when last seen. A primary has nothing to follow.
+        #: Whether the local cluster was a primary when it was last checked. A primary has nothing to replicate.
         self.is_primary = False
         self.origin: Origin | None = None
-        #: Incremented whenever the buffer is discarded, which ends the watch that filled it.
+        #: A counter that is incremented each time the buffer is discarded, signaling the current watch to stop.
         self.generation = 0
-        #: The buffer holds the revisions after `_base` up to `end`. Both are 0 before the first watch.
+        #: The buffer contains the revisions from `_base` (exclusive) to `end` (inclusive). Both are 0 until the first
+        #: watch starts.
         self.end = self._base = 0
         self._buffer: deque[Buffered] = deque()
         self._bytes, self._bytes_max = 0, buffer_bytes_max
-        #: Events from a revision that the member already has, kept until they are compared with its store.
+        #: Events from a revision that the member has already applied. They are retained until they have been checked
+        #: against the member's store.
         self._sample: tuple[Event, ...] = ()
         self._wants_sample = True
         self._stands_in = False
-        #: Revisions that the member lacks, and when the source was first known to have each.
+        #: Revisions that the member has not applied yet, each paired with the time it was first seen on the source.
         self._marks: deque[tuple[Revision, float]] = deque()
         self._heard_at = self._watched_at = now
         self._obstacles: dict[str, tuple[Obstructed, float]] = {}
@@ -165,7 +188,7 @@ class Follower:
         self._trim()
 
     def member_is_silent(self) -> None:
-        """Record that the member is unreachable. The watch continues, because seeding may be in progress."""
+        """Record that the member is unreachable. The watch keeps running in case the member is being seeded."""
         if self.status is not None and self.is_stopped:
             self._obstacles.clear()
         self.status = None
@@ -180,11 +203,11 @@ class Follower:
 
     @property
     def is_member_before_buffer(self) -> bool:
-        """Whether the member is too far behind to continue from the buffer."""
+        """Whether the member is too far behind to catch up from the buffered revisions."""
         return self.status is not None and self.status.revision < self._base
 
     def start_over(self) -> None:
-        """Discard the buffer, and end the watch that fills it."""
+        """Discard the buffer and cancel the watch that is filling it."""
         self.generation += 1
         self._buffer.clear()
         self.end = self._base = self._bytes = 0
@@ -193,7 +216,8 @@ class Follower:
     def _trim(self) -> None:
         """Drop the revisions that the member has applied.
 
-        While the member is absent, a full buffer drops its oldest revisions, which a later snapshot will include.
+        If the buffer fills up while the member is unreachable, the oldest revisions are dropped as well. A later
+        snapshot will include them.
         """
         applied = self.status.revision if self.status else 0
         while self._buffer and (
@@ -209,7 +233,10 @@ class Follower:
     # --- the source ---------------------------------------------------------------------------------
 
     def watch_from(self, origin: Origin, current: Revision, now: float) -> Revision:
-        """Return the start revision of a new watch. ``current`` is the revision of the source member that serves it."""
+        """Return the start revision for a new watch.
+
+        ``current`` is the current revision of the source member that will serve the watch.
+        """
         if self.status is not None:
             check_origin(origin, self.status)
         if self.origin is not None and self.origin.cluster_id != origin.cluster_id:
@@ -228,7 +255,7 @@ class Follower:
         """Buffer complete revisions from the watch, with the granted TTLs of their leases.
 
         Raises:
-            Obstructed: they do not continue the buffer.
+            Obstructed: the revisions are not a valid continuation of those already buffered.
         """
         for events in revisions:
             revision = events[0].kv.mod_revision
@@ -236,7 +263,10 @@ class Follower:
                 self._repeated(events)
                 continue
             if revision != self.end + 1:
-                raise Obstructed(Obstacle.DIVERGED, f"revision {revision} follows {self.end}")
+                raise Obstructed(
+                    Obstacle.DIVERGED,
+                    f"received revision {revision} directly after revision {self.end}",
+                )
             leases = tuple(ReplayedLease(each, ttls[each]) for each in leases_of([events]))
             self._buffer.append(Buffered(revision, events, leases, len(encode(events)), now))
             self.end, self._bytes = revision, self._bytes + self._buffer[-1].memory
@@ -247,16 +277,22 @@ class Follower:
         if not self._buffer:
             self._sample = events
         elif not frozenset(events) <= frozenset(self._buffer[-1].events):
-            raise Obstructed(Obstacle.DIVERGED, f"its revision {self.end} has changed")
+            raise Obstructed(
+                Obstacle.DIVERGED, f"the contents of revision {self.end} have changed on the source"
+            )
 
     def probed(self, revision: Revision, applied: Revision, now: float) -> None:
-        """Record the source's revision from a linearizable read. The member was at ``applied`` before that read.
+        """Record the source's revision, as returned by a linearizable read.
+
+        ``applied`` is the revision that the member had reached before the read.
 
         Raises:
             Obstructed: the source's revision has decreased.
         """
         if revision < applied:
-            detail = f"it is at revision {revision}, the standby at {applied}"
+            detail = (
+                f"the source is at revision {revision}, but the standby is already at {applied}"
+            )
             raise Obstructed(Obstacle.DIVERGED, detail)
         self._heard_at = now
         self._mark(revision, now)
@@ -270,7 +306,7 @@ class Follower:
 
     @property
     def is_full(self) -> bool:
-        """Whether the buffer is full, so that the watch must wait."""
+        """Whether the buffer is full, in which case the watch must pause."""
         return self._bytes > self._bytes_max
 
     @property
@@ -282,7 +318,7 @@ class Follower:
 
     @property
     def sample(self) -> tuple[Event, ...]:
-        """Events that should already be in the member's store, and have not been verified yet."""
+        """Events that are expected to be in the member's store but have not been verified yet."""
         if self.status is None or self.is_member_before_buffer:
             return ()
         return self._sample
@@ -293,7 +329,10 @@ class Follower:
             self._sample, self._wants_sample = (), False
 
     def is_in_charge(self, now: float) -> bool:
-        """Return whether this replicator should propose. Several may do so, because duplicates have no effect."""
+        """Return whether this replicator should propose revisions.
+
+        It is safe for several replicators to propose at once, because duplicate proposals have no effect.
+        """
         status = self.status
         if status is None or self.is_primary:
             return False
@@ -303,7 +342,7 @@ class Follower:
         return status.leader == status.member_id or is_awaited or self._stands_in
 
     def proposal(self, now: float) -> ReplayRequest | None:
-        """Return the next proposal. The first proposal also gives the standby its source's cluster id.
+        """Return the next proposal, if any. The first one also records the source's cluster id on the standby.
 
         Raises:
             Obstructed: the watch is not connected to the standby's source.
@@ -333,14 +372,14 @@ class Follower:
         """Process the response to a `proposal`.
 
         Raises:
-            Obstructed: the standby has made no progress.
+            Obstructed: the standby did not apply the proposal.
         """
         self.member_answered(status, now)
         if status.outcome is Outcome.DIFFERS:
-            detail = f"revision {status.revision + 1} does not fit"
+            detail = f"revision {status.revision + 1} is inconsistent with the standby's data"
             raise Obstructed(Obstacle.DIVERGED, detail, status.reason)
         if status.outcome is Outcome.REFUSED and status.revision != request.after:
-            # Another replicator was faster.
+            # Another replicator proposed these revisions first.
             self._stands_in = False
         elif status.outcome is not Outcome.DONE and not self.is_primary:
             raise Obstructed(Obstacle.REFUSED, private=status.reason)
@@ -348,9 +387,9 @@ class Follower:
     # --- obstacles and lag --------------------------------------------------------------------------
 
     def obstructed(self, task: str, error: Obstructed, now: float) -> bool:
-        """Record that a task has failed; return whether the failure is new."""
+        """Record that a task has failed, and return whether this is a new failure."""
         if error.obstacle in _FINAL:
-            # A failed watch concerns the member only if it was at the member's revision.
+            # A watch failure affects the member only if the watch was at the member's current revision.
             is_about_member = self.status is not None and (
                 task != "watch"
                 or self.end == self.status.revision
@@ -364,24 +403,25 @@ class Follower:
         return is_new
 
     def succeeded(self, task: str) -> bool:
-        """Record that a task has succeeded; return whether it had failed before."""
+        """Record that a task has succeeded, and return whether it was previously failing."""
         return self._obstacles.pop(task, None) is not None
 
     @property
     def is_stopped(self) -> bool:
-        """Whether replication cannot continue from the member's current revision."""
+        """Whether replication is unable to proceed from the member's current revision."""
         return "final" in self._obstacles
 
     def is_sound(self, now: float) -> bool:
-        """Whether the source is known to be the right one, so that leases, users and compactions may be copied."""
+        """Return whether the source has been verified, making it safe to copy leases, users and compactions."""
         is_known = self.status is not None and bool(self.status.record.peer)
         is_watched = self.origin is not None and not self._sample and "watch" not in self._obstacles
-        # The watch delivers no events to compare if the source has compacted the watch's first revision.
+        # Do not wait indefinitely for events to compare. None will arrive if the source has compacted the watch's start
+        # revision.
         is_compared = not self._wants_sample or now - self._watched_at > _SILENCE_SECONDS
         return is_known and is_watched and is_compared and not self.is_stopped
 
     def report(self, now: float) -> ReplicatorReport:
-        """Return the replicator's current lag, and any obstacle to replication."""
+        """Return the current replication lag and any problem that is blocking replication."""
         since = self._marks[0][1] if self._marks else now
         if now - self._heard_at > _SILENCE_SECONDS:
             since = min(since, self._heard_at)

@@ -1,4 +1,4 @@
-"""Describes the etcd that runs on this machine, with its settings translated into zetcd's."""
+"""Describes the local etcd process, with its settings translated to their zetcd equivalents."""
 
 from __future__ import annotations
 
@@ -27,24 +27,25 @@ class LocalEtcd:
     pid: int
     #: etcd's settings in the form of a ``config.toml``, without the bootstrap settings. Paths are absolute.
     table: Table
-    #: The same settings, completed with the defaults.
+    #: The settings from `table`, with defaults filled in.
     config: Config
-    #: One warning for each setting that the translation has left out or changed.
+    #: A warning for each setting that was dropped or changed during translation.
     left_out: tuple[str, ...] = ()
-    #: The TCP ports on which the process really listens.
+    #: The TCP ports that the process is actually listening on.
     ports: frozenset[int] = frozenset()
-    #: Path of etcd's YAML file; empty if it is configured by flags and variables.
+    #: The path of etcd's YAML configuration file, or an empty string if etcd is configured with flags and environment
+    #: variables.
     config_file: str = ""
 
 
 def section(table: Mapping[str, object], name: str) -> Table:
-    """Return a copy of one section, which is empty if the table lacks it."""
+    """Return a copy of the named section, or an empty table if there is no such section."""
     found = table.get(name)
     return dict(found) if isinstance(found, dict) else {}
 
 
 def with_files(table: Table, relocate: Relocate) -> Table:
-    """Return ``table`` with other paths for its certificates, revocation lists and keys."""
+    """Return a copy of ``table`` with its certificate, CRL and key paths mapped through ``relocate``."""
 
     def moved(values: Mapping[str, object], prefix: str, keys: tuple[str, ...]) -> Table:
         names = {key: f"{prefix}-{key.removesuffix('-file')}" for key in keys if values.get(key)}

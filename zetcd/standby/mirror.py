@@ -1,6 +1,7 @@
-"""Copies the state that a watch omits: leases, users and the compact revision. Every function is idempotent.
+"""Copies the state that watches do not report: leases, users and the compact revision.
 
-They raise `SourceError`, `NotConnected` if the member does not answer, and `Obstructed`.
+All functions in this module are idempotent. They may raise `SourceError`, `Obstructed` or, if the member does not
+respond, `NotConnected`.
 """
 
 from __future__ import annotations
@@ -38,9 +39,10 @@ from zetcd.runtime.standby_socket import MemberSocket
 from zetcd.standby.following import Obstructed, Origin, are_users_newer, check_origin
 from zetcd.standby.source import CALL_SECONDS, Source, SourceError
 
-#: TTL for a lease that no longer exists at the source. The watch will soon deliver the deletions of its keys.
+#: The placeholder TTL for a lease that no longer exists on the source. The watch will soon deliver delete events for
+#: the lease's keys.
 GONE_TTL: Final = 1
-#: Maximum number of leases in one log entry, and in one request to the source.
+#: The maximum number of leases per log entry and per request to the source.
 _LEASES_MAX: Final = 2_000
 #: The snapshot timeout. It is long because a zetcd source builds the whole file before sending the first byte.
 _SNAPSHOT_SECONDS: Final = 600.0
@@ -50,7 +52,7 @@ _AES_BLOCK_BYTES: Final = 16
 
 
 def revision_of(source: Source, status: StandbyStatus, seconds: float = CALL_SECONDS) -> Revision:
-    """Return the revision of the standby's source, by a linearizable read."""
+    """Return the source's current revision, using a linearizable read."""
     request = pb.RangeRequest(key=b"\0", count_only=True)
     header = source.call("KV/Range", request, pb.RangeResponse, seconds).header
     _check(header, status)
@@ -70,7 +72,7 @@ def _propose(member: MemberSocket, request: ReplayRequest, seconds: float = CALL
 def granted_ttls(
     source: Source, leases: Sequence[LeaseID], seconds: float = CALL_SECONDS
 ) -> dict[LeaseID, int]:
-    """Return the TTL with which each lease was granted, or `GONE_TTL`."""
+    """Return each lease's granted TTL, or `GONE_TTL` for a lease that no longer exists."""
     ttls: list[int] = []
     for start in range(0, len(leases), _LEASES_MAX):
         ttls += _ttls_of(source, leases[start : start + _LEASES_MAX], seconds)
@@ -78,7 +80,7 @@ def granted_ttls(
 
 
 def _ttls_of(source: Source, leases: Sequence[LeaseID], seconds: float) -> Sequence[int]:
-    """Fetch the TTLs, in a single call from a zetcd source or in one call per lease from etcd."""
+    """Fetch the granted TTLs, using a single call for a zetcd source or one call per lease for etcd."""
     layout = struct.Struct(f">{len(leases)}q")
     if found := source.call_if_served(
         GrantedTTLsRequest(layout.pack(*leases)), GrantedTTLsResponse, seconds
@@ -97,17 +99,18 @@ def copy_leases(
     is_fenced: bool = False,
     seconds: float = CALL_SECONDS,
 ) -> None:
-    """Copy the source's leases to the standby, and remove any other leases that have no keys.
+    """Copy the source's leases to the standby, and remove any leftover leases that have no keys attached.
 
     Args:
         source: the standby's source.
-        member: the local member of the standby.
-        all_ttls: also ask for the TTLs of the leases that the standby has: an id may have been granted again.
-        is_fenced: the source does not change any more, and its member has applied everything.
-        seconds: the timeout of each call.
+        member: the local standby member.
+        all_ttls: whether to also fetch TTLs for leases that the standby already has, in case a lease id has been
+            reused.
+        is_fenced: whether the source can no longer change and the connected source member has applied all entries.
+        seconds: the timeout for each call.
     """
-    # The standby is read first, so a lease that only it has must have been revoked. The source's list comes from a
-    # single member.
+    # Read the standby's leases first, so that any lease missing from the source must have been revoked. Note that the
+    # source's lease list reflects the state of only one member.
     status = member.ask(StandbyQuery(wants_leases=True), seconds)
     if not is_fenced:
         revision_of(source, status, seconds)
@@ -147,7 +150,10 @@ def copy_compaction(source: Source, member: MemberSocket) -> None:
 
 
 def _compact(source: Source, member: MemberSocket, status: StandbyStatus) -> None:
-    """Compact the standby. The source reveals its compact revision only when it refuses a watch."""
+    """Find the source's compact revision and compact the standby to match.
+
+    The source reports its compact revision only when it rejects a watch.
+    """
     request = pb.WatchRequest(create_request=pb.WatchCreateRequest(key=b"\0", start_revision=1))
     with closing(source.stream("Watch/Watch", request, pb.WatchResponse, ends=False)) as stream:
         answer = next((each for each in stream.all(CALL_SECONDS) if each.canceled), None)
@@ -158,7 +164,7 @@ def _compact(source: Source, member: MemberSocket, status: StandbyStatus) -> Non
 
 
 def has_other_users(source: Source, status: StandbyStatus, seconds: float = CALL_SECONDS) -> bool:
-    """Return whether users or roles have changed at the source since the standby copied them."""
+    """Return whether users or roles have changed on the source since the standby last copied them."""
     answer = source.call("Auth/AuthStatus", pb.AuthStatusRequest(), pb.AuthStatusResponse, seconds)
     _check(answer.header, status)
     return are_users_newer(status.record, answer.authRevision, is_enabled=answer.enabled)
@@ -167,8 +173,8 @@ def has_other_users(source: Source, status: StandbyStatus, seconds: float = CALL
 def copy_users(source: Source, member: MemberSocket, scratch: str) -> None:
     """Copy users, roles and limits if they have changed.
 
-    etcd reveals password hashes only in a snapshot, which is stored temporarily in ``scratch`` as an encrypted, unnamed
-    file.
+    etcd exposes password hashes only through snapshots. The snapshot is downloaded to an encrypted, unnamed temporary
+    file in ``scratch``.
     """
     status = member.ask(StandbyQuery())
     if not has_other_users(source, status):
@@ -176,7 +182,9 @@ def copy_users(source: Source, member: MemberSocket, scratch: str) -> None:
     try:
         users = _users_of_zetcd(source, status) or _users_in_snapshot(source, scratch)
     except (OSError, CorruptSnapshot, InvalidArgument, *DECODE_ERRORS) as error:
-        raise Obstructed(Obstacle.REFUSED, "its users cannot be copied", str(error)) from None
+        raise Obstructed(
+            Obstacle.REFUSED, "cannot copy users from the source", str(error)
+        ) from None
     _propose(member, ReplayRequest(status.record.peer, status.revision, users=users))
 
 
@@ -190,7 +198,7 @@ def _users_of_zetcd(source: Source, status: StandbyStatus) -> ReplayedUsers | No
 
 
 def _users_in_snapshot(source: Source, scratch: str) -> ReplayedUsers:
-    # A stream does not renew its token, and a change of the users may have invalidated it.
+    # Log in again first. Changes to users may have invalidated the auth token, and streaming calls do not refresh it.
     source.login()
     with tempfile.TemporaryFile(dir=scratch) as file:
         return users_of(_downloaded(source, file))

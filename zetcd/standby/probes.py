@@ -20,12 +20,12 @@ from zetcd.standby.comparison import Difference
 from zetcd.standby.source import CALL_SECONDS, Source, SourceError, SourceOptions
 
 _PAGE_BYTES_MAX: Final = 16 * 1024**2
-#: A read may exceed ``max-request-bytes`` by this allowance for gRPC's overhead.
+#: The allowance for gRPC overhead. A read request may exceed ``max-request-bytes`` by this amount.
 _OVERHEAD_BYTES: Final = 512 * 1024
 
 
 def http_get(address: WebAddress, tls: TlsOptions, path: str) -> tuple[int, bytes]:
-    """Return the status and the body of a page; the status is 0 if there is no answer."""
+    """Send a GET request and return the status code and body. The status is 0 if there is no response."""
     connection = http.client.HTTPConnection(address.host, address.port, CALL_SECONDS)
     if address.scheme == "https":
         context = tls_context(tls)
@@ -43,21 +43,25 @@ def http_get(address: WebAddress, tls: TlsOptions, path: str) -> tuple[int, byte
 
 
 def v2_api(address: WebAddress, tls: TlsOptions) -> Iterator[Difference]:
-    """Yield a difference if etcd serves the v2 API. Its counters reset at restart, so they cannot rule out use."""
+    """Report a problem if etcd is serving the v2 API.
+
+    etcd's request counters cannot prove that the API is unused, because they are reset on restart.
+    """
     status, _ = http_get(address, tls, "/v2/keys/")
     if status in (HTTPStatus.OK, HTTPStatus.UNAUTHORIZED):
         yield Difference(
             "enable-v2",
-            f"etcd serves the v2 API at {address}, and zetcd has neither that API nor its keys. Switch its clients "
-            "to v3 (in Patroni, from etcd to etcd3), and restart every etcd without --enable-v2.",
+            f"etcd serves the v2 API at {address}, but zetcd does not support that API or replicate v2 keys. "
+            "Switch all v2 clients to v3 (in Patroni, change etcd to etcd3), then restart every etcd member "
+            "without --enable-v2.",
         )
     elif status != HTTPStatus.NOT_FOUND:
-        text = f"The check could not see whether {address} serves the v2 API, which zetcd lacks."
+        text = f"Could not determine whether {address} serves the v2 API, which zetcd does not support."
         yield Difference("enable-v2", text, blocks=False)
 
 
 def higher_limits(config: Config, options: SourceOptions) -> Iterator[Difference]:
-    """Yield this member's limits that are lower than the source's, as found by probing the source."""
+    """Probe the source's request limits, and report any that are higher than this member's."""
     read = pb.RequestOp(request_range=pb.RangeRequest(key=b"\0", serializable=True))
     padding = bytes(config.max_request_bytes + _OVERHEAD_BYTES)
     large = pb.TxnRequest(
@@ -73,17 +77,17 @@ def higher_limits(config: Config, options: SourceOptions) -> Iterator[Difference
                 source.call("KV/Txn", request, pb.TxnResponse)
         except SourceError as error:
             if error.code not in (Code.INVALID_ARGUMENT, Code.RESOURCE_EXHAUSTED):
-                yield Difference(key, f"The check could not compare {key}: {error}.", blocks=False)
+                yield Difference(key, f"Could not compare {key}: {error}.", blocks=False)
         else:
             yield Difference(
                 key,
-                f"{key} is {limit} in this member, but higher at the source. "
-                "Give every member the source's value, and restart it.",
+                f"{key} is set to {limit} on this member but is higher on the source. Change the setting on "
+                "every member to match the source, then restart the members.",
             )
 
 
 def refuses_strangers(options: SourceOptions) -> bool:
-    """Return whether the source requires a client certificate, assuming that it accepts ``options``."""
+    """Return whether the source requires a client certificate. ``options`` must contain valid credentials."""
     tls = replace(options.tls, cert_file="", key_file="")
     if tls == options.tls:
         return False
@@ -96,12 +100,16 @@ def refuses_strangers(options: SourceOptions) -> bool:
 
 
 def absent_members(source: Source) -> Iterator[Difference]:
-    """Yield the members of a zetcd that could not confirm a hold; raises `SourceError`."""
+    """Report each member of a zetcd source that would be unable to confirm that its clients are paused.
+
+    Raise `SourceError` if the source cannot be queried.
+    """
     _, health = source.call_zetcd(HealthRequest(), HealthResponse)
     for each in from_json(health.verdict).members:
         if not each.answers or each.state is MemberState.BEHIND:
             yield Difference(
                 "source-member",
-                f"The source's member {each.name or each.id} is {each.state.value}, and every member must confirm "
-                f"the hold. Bring it back, or remove it at the source: zetcdctl member remove {each.id}",
+                f"Source member {each.name or each.id} is {each.state.value}, but a cutover requires "
+                "confirmation from every member. Bring the member back into service, or remove it from the "
+                f"source cluster: zetcdctl member remove {each.id}",
             )

@@ -1,4 +1,4 @@
-"""``zetcd standby promote``: makes a cluster the primary without the other cluster's cooperation."""
+"""Implements ``zetcd standby promote``, which makes a cluster the primary without involving the other one."""
 
 from __future__ import annotations
 
@@ -30,19 +30,20 @@ from zetcd.standby.command import AGAIN, PATIENCE_SECONDS, NotDone, Say, confirm
 from zetcd.standby.two_primaries import claim
 from zetcd.supervision.status_query import ask
 
-#: Maximum time for a failure of the source to appear in the verdict.
+#: The longest it can take for a source failure to show up in the health verdict.
 _NOTICE_SECONDS: Final = 8.0
-_DOES_NOT_STOP: Final = (
-    "The other cluster will not be stopped, so keep clients away from one of the two."
-)
+_DOES_NOT_STOP: Final = "The other cluster will not be stopped, so make sure that clients use only one of the two clusters."
 
 
 def promote(config: Config, say: Say, *, loses_writes: bool, is_rehearsal: bool = False) -> None:
-    """Report the data that a promotion would lose, and promote if ``loses_writes`` is set; raises `NotDone`."""
+    """Report what data a promotion would lose, then promote the cluster if ``loses_writes`` is set.
+
+    Raise `NotDone` if the promotion does not complete.
+    """
     with closing(MemberSocket(config)) as member:
         record = confirmed(member).record
         if not record.is_standby and record.phase is Phase.OPEN:
-            say("This cluster is the primary already.")
+            say("This cluster is already the primary.")
             return
         waits = loses_writes and not is_rehearsal
         standby = _standby(config, say, waits=waits) if record.is_standby else None
@@ -50,30 +51,31 @@ def promote(config: Config, say: Say, *, loses_writes: bool, is_rehearsal: bool 
         say(_losses(status, standby))
         if not loses_writes:
             raise NotDone(
-                "Nothing was changed. If the other cluster answers, zetcd standby cutover loses nothing. "
-                "Otherwise add --lose-writes, and also --rehearsal if the other cluster must keep serving."
+                "No changes were made. If the other cluster is reachable, use zetcd standby cutover to switch "
+                "without losing data. Otherwise, rerun this command with --lose-writes. Add --rehearsal as well "
+                "if the other cluster must keep serving clients."
             )
         _ensure_administrator(config, member, say)
         status = _force(member, status)
-        say(f"Promoted after revision {status.record.revision}. This cluster is the primary.")
+        say(f"Promoted after revision {status.record.revision}. This cluster is now the primary.")
         is_lost = not record.is_standby or (standby is not None and standby.is_source_lost)
         if is_rehearsal:
             say(f"This is a rehearsal. {_DOES_NOT_STOP}")
         elif not is_lost:
             say(
-                f"The source still answers, or no replicator reports that it is lost. {_DOES_NOT_STOP}"
+                f"The source is still responding, or no replicator has reported it as unreachable. {_DOES_NOT_STOP}"
             )
         else:
             _commit_claim(member, claim(status.record))
             say(
-                "If the old primary returns, the replicators stop it as soon as one reaches the other cluster. "
-                "They cannot stop an etcd, or a zetcd before 0.5.0. "
-                "Keep clients away from it until you have seeded it again."
+                "If the old primary comes back, it will be stopped as soon as a replicator in either cluster "
+                "can reach the other cluster. However, replicators cannot stop an etcd cluster, or a zetcd "
+                "cluster older than 0.5.0. Do not let clients use the old primary until you have reseeded it."
             )
 
 
 def _standby(config: Config, say: Say, *, waits: bool) -> Standby | None:
-    """Return the verdict on the standby, once it has had the time to notice a lost source."""
+    """Return the standby's health. If ``waits`` is set, first allow time for it to detect a source failure."""
 
     def current() -> Standby | None:
         status = ask(config).status
@@ -81,7 +83,9 @@ def _standby(config: Config, say: Say, *, waits: bool) -> Standby | None:
 
     end, standby = monotonic() + _NOTICE_SECONDS, current()
     if waits and not (standby and standby.is_source_lost):
-        say(f"Checking for up to {_NOTICE_SECONDS:.0f} s whether the source still answers.")
+        say(
+            f"Checking whether the source is still responding. This may take up to {_NOTICE_SECONDS:.0f} s."
+        )
         while monotonic() < end and not (standby and standby.is_source_lost):
             sleep(0.2)
             standby = current()
@@ -89,31 +93,33 @@ def _standby(config: Config, say: Say, *, waits: bool) -> Standby | None:
 
 
 def _staleness(standby: Standby | None) -> str:
-    """Return a sentence that says how old the standby's data is."""
+    """Return a sentence describing how stale the standby's data is."""
     if standby is None:
         return "The age of that revision is unknown."
     if standby.is_following and not standby.is_source_lost:
         return (
-            f"It is {standby.lag_seconds:,.1f} s behind its source, "
-            f"unless the source failed in the last {_NOTICE_SECONDS:.0f} s, which would not show yet."
+            f"It is {standby.lag_seconds:,.1f} s behind the source. The actual lag may be higher if the source "
+            f"failed in the last {_NOTICE_SECONDS:.0f} s, because that would not have been detected yet."
         )
     return (
-        f"It was last known to be current {standby.lag_seconds:,.0f} s ago, "
-        "or earlier if its replicators have restarted since."
+        f"It was last known to be up to date {standby.lag_seconds:,.0f} s ago, but may be further behind if its "
+        "replicators have restarted."
     )
 
 
 def _losses(status: StandbyStatus, standby: Standby | None) -> str:
     return (
-        f"This cluster has revision {status.revision}. {_staleness(standby)}\n"
-        f"Later writes of cluster {status.record.peer:x} are lost, and so are its latest changes of leases and users.\n"
-        f"The revision is raised by {FORCED_REVISIONS:,} and compacted, so every watcher must list again.\n"
-        f"The {len(status.leases):,} leases cannot be renewed, so every holder of a lock learns that it has lost it."
+        f"This cluster is at revision {status.revision}. {_staleness(standby)}\n"
+        f"Any later writes to cluster {status.record.peer:x} will be lost, along with its latest lease and user changes.\n"
+        f"The revision will be increased by {FORCED_REVISIONS:,} and the history compacted, "
+        "forcing all watchers to relist.\n"
+        f"The {len(status.leases):,} existing leases will not be renewable, "
+        "so lock holders will detect that they have lost their locks."
     )
 
 
 def _ensure_administrator(config: Config, member: MemberSocket, say: Say) -> None:
-    """Create ``root`` if `admission` has enabled authentication before any administrator could be copied."""
+    """Create the ``root`` user if `admission` enabled authentication before any administrator was copied."""
     status = member.ask(StandbyQuery(wants_users=True), PATIENCE_SECONDS)
     record, stored = status.record, status.users
     if not record.is_standby or stored is None or not stored.is_enabled:
@@ -124,24 +130,26 @@ def _ensure_administrator(config: Config, member: MemberSocket, say: Say) -> Non
     root = User(ROOT, hash_of(password, config.bcrypt_cost), (ROOT,))
     others = (each for each in stored.users if each.name != ROOT)
     users = replace(stored, revision=record.users_revision + 1, users=(*others, root))
-    # Print the password first, because if the response is lost, a second run finds the user and prints nothing.
+    # Print the password before creating the user. If the response were lost, a rerun would find that the user exists
+    # and never print the password.
     say(
-        "The source enabled authentication before its users could be copied. "
-        f"Log in with --user {ROOT}:{password}, change that password, and create the other users again."
+        "Authentication was enabled on the source before its users could be copied. Log in with --user "
+        f"{ROOT}:{password}, change that password, and recreate the other users."
     )
     status = member.ask(ReplayRequest(record.peer, status.revision, users=users), PATIENCE_SECONDS)
     if status.outcome is not Outcome.DONE:
-        raise NotDone(f"The creation of {ROOT} is not confirmed: {status.reason}. {AGAIN}")
+        raise NotDone(f"Could not confirm that user {ROOT} was created: {status.reason}. {AGAIN}")
 
 
 def _force(member: MemberSocket, status: StandbyStatus) -> StandbyStatus:
     record = status.record
-    # A held primary is demoted first, because its lost standby may already have served clients.
+    # If this cluster is a primary on hold for a cutover, demote it first, because its standby may have served clients
+    # before being lost.
     for action in [SwitchAction.DEMOTE] * (not record.is_standby) + [SwitchAction.FORCE]:
         request = SwitchRequest(action, record.attempt, record.peer, status.revision)
         status = member.ask(request, PATIENCE_SECONDS)
         if status.outcome is not Outcome.DONE:
-            raise NotDone(f"The promotion is not confirmed: {status.reason}. {AGAIN}")
+            raise NotDone(f"Could not confirm the promotion: {status.reason}. {AGAIN}")
     return status
 
 
@@ -153,6 +161,6 @@ def _commit_claim(member: MemberSocket, request: SwitchRequest) -> None:
                 return
         sleep(0.1)
     raise NotDone(
-        "This cluster is the primary, but could not record that it replaces the other one. "
-        "Make sure that the other cluster stays stopped."
+        "This cluster is now the primary, but it failed to record that it has replaced the other cluster. Make "
+        "sure that the other cluster remains stopped."
     )

@@ -1,4 +1,7 @@
-"""Compares a standby with its source key by key at one revision, because their ``HashKV`` values are not comparable."""
+"""Compares a standby with its source, key by key, at a given revision.
+
+``HashKV`` cannot be used for this, because the two clusters' hashes are not comparable.
+"""
 
 from __future__ import annotations
 
@@ -14,7 +17,8 @@ from zetcd.runtime.standby_socket import MemberSocket
 from zetcd.standby.fence import Fence
 from zetcd.standby.source import Source
 
-#: Target size of the source's pages. Large pages are cheaper, as etcd counts all remaining keys for each page.
+#: The target page size when reading keys from the source. Larger pages are more efficient, because etcd counts all
+#: remaining keys on every request.
 _PAGE_BYTES: Final = 4 * 1024 * 1024
 _PAGE_KEYS_FIRST: Final = 16
 _PAGE_KEYS_MAX: Final = 4096
@@ -23,10 +27,10 @@ _FIELDS: Final = ("value", "create_revision", "mod_revision", "version", "lease"
 
 
 class Comparison(NamedTuple):
-    """What a comparison has found."""
+    """The result of comparing a standby with its source."""
 
     equal_keys: int
-    #: A description of the first difference; empty if there is none.
+    #: A description of the first difference found, or an empty string if the stores match.
     difference: str = ""
 
 
@@ -34,8 +38,8 @@ def compare(source: Source, fence: Fence, member: MemberSocket, revision: int) -
     """Compare keys, values, revisions, versions and lease ids. Both stores must have reached ``revision``.
 
     Raises:
-        SourceError: the source does not answer, or has compacted the revision.
-        NotConnected: the member does not answer, or has compacted the revision.
+        SourceError: the source did not respond or has compacted the revision.
+        NotConnected: the member did not respond or has compacted the revision.
     """
     count = 0
     for theirs, ours in zip_longest(_of_source(source, fence, revision), _own(member, revision)):
@@ -47,12 +51,12 @@ def compare(source: Source, fence: Fence, member: MemberSocket, revision: int) -
 
 def _difference(theirs: KeyValue | None, ours: KeyValue | None) -> str:
     if theirs is not None and (ours is None or theirs.key < ours.key):
-        return f"the standby lacks the key {_shown(theirs)}"
+        return f"key {_shown(theirs)} is missing from the standby"
     assert ours is not None
     if theirs is None or ours.key < theirs.key:
-        return f"the source lacks the key {_shown(ours)}"
+        return f"key {_shown(ours)} is missing from the source"
     fields = [each for each in _FIELDS if getattr(theirs, each) != getattr(ours, each)]
-    return f"the key {_shown(ours)} differs in {', '.join(fields)}"
+    return f"key {_shown(ours)} has mismatched fields: {', '.join(fields)}"
 
 
 def _shown(kv: KeyValue) -> str:
@@ -60,7 +64,7 @@ def _shown(kv: KeyValue) -> str:
 
 
 def _of_source(source: Source, fence: Fence, revision: int) -> Iterator[KeyValue]:
-    # The read is serializable, because a zetcd source is already a standby during the final comparison.
+    # Use a serializable read, because a zetcd source has already become a standby by the time of the final comparison.
     request = pb.RangeRequest(
         key=b"\0", range_end=b"\0", limit=_PAGE_KEYS_FIRST, revision=revision, serializable=True
     )

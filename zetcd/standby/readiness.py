@@ -1,4 +1,4 @@
-"""Lists the problems that block a cutover, each with a remedy. It changes nothing."""
+"""Runs read-only checks for problems that would block a cutover, and suggests a fix for each."""
 
 from __future__ import annotations
 
@@ -32,7 +32,7 @@ from zetcd.standby.source import Source, SourceError, SourceOptions, Stream
 from zetcd.supervision.status_query import ask
 
 _LAG_SECONDS_MAX: Final = 0.2
-#: How long to wait for the measured lag to become small enough.
+#: How long to wait for the replication lag to drop to an acceptable level.
 _LAG_PATIENCE_SECONDS: Final = 3.0
 #: In these etcd versions, a NOSPACE alarm overrides the fence.
 _WEAK_FENCE: Final = ("3.4.", "3.5.")
@@ -40,51 +40,61 @@ _NEAR_QUOTA: Final = 0.9
 _ETCD_DEFAULT_QUOTA: Final = 2 * 1024**3
 _QUOTA_METRIC: Final = re.compile(rb"^etcd_server_quota_backend_bytes ([0-9.e+]+)$", re.MULTILINE)
 _MIB: Final = 1024**2
-#: The things that the check cannot verify, by code.
+#: Messages describing what the readiness check cannot verify, keyed by code.
 _UNSEEN: Final = {
-    "unseen-settings": "The check could not read the source's settings, so it has not compared revocation lists, "
-    "tokens, the progress interval or other listeners. It reads only those of an etcd behind pass-to, as root.",
-    "unseen-machines": "The check saw only this machine's settings and connections. Run it on the others, too.",
+    "unseen-settings": (
+        "Could not read the source's settings, so revocation lists, tokens, the progress "
+        "notification interval and additional listeners were not compared. The settings can "
+        "be read only if the source is an etcd member behind pass-to and this command is run "
+        "as root."
+    ),
+    "unseen-machines": (
+        "Only this machine's settings and connections were checked. Run the check on the "
+        "other machines as well."
+    ),
     "unseen-scripts": (
-        "The check cannot see your scripts. A script that tests for member/snap/db mistakes a zetcd member "
-        "for an empty one; test for the directory member/wal instead."
+        "Your own scripts were not checked. Any script that looks for member/snap/db will wrongly conclude that "
+        "a zetcd member has no data, and should look for the member/wal directory instead."
     ),
 }
 
 
 def of_standby(config: Config, status: StandbyStatus) -> Iterator[str]:
-    """Yield the verdict's obstacles to a cutover. Every member must confirm the hold, and have a replicator."""
+    """Yield the standby health problems that block a cutover.
+
+    Every member must have a replicator and be able to confirm that its clients are paused.
+    """
     reply = ask(config)
     verdict = reply.status.verdict if reply.status else None
     if verdict is None:
-        yield f"The member gives no verdict: {reply.reason}. See zetcd status."
+        yield f"The member did not report a health verdict: {reply.reason}. Check zetcd status."
         return
     for member in verdict.members:
         name = member.name or member.id
         if member.state is not MemberState.OK:
-            yield f"The standby's member {name} is {member.state.value}. See zetcd status."
+            yield f"Standby member {name} is {member.state.value}. Check zetcd status."
         if member.quota_bytes and (member.store_bytes or 0) >= _NEAR_QUOTA * member.quota_bytes:
-            yield f"The standby's member {name} is near its quota. Raise quota-backend-bytes."
+            yield f"Standby member {name} is close to its storage quota. Increase quota-backend-bytes."
     for finding in verdict.findings:
         if finding.severity is Severity.CRITICAL or finding.code in list(Obstacle):
             yield " ".join([finding.text, *(each.text for each in finding.steps[-1:])])
     if not status.record.peer:
-        yield "The standby has not reached its source yet. See the log of zetcd standby run."
+        yield "The standby has not connected to its source yet. Check the logs from zetcd standby run."
 
 
 def of_source(fence: Fence, member: MemberSocket, status: StandbyStatus) -> Iterator[str]:
-    """Yield problems with the source's alarms and the standby's lag; raises `SourceError`."""
+    """Yield any problems caused by alarms on the source or by replication lag. May raise `SourceError`."""
     state = fence.state()
     for each in state.obstacles:
-        yield f"{each[0].upper()}{each[1:]}. Resolve that first."
+        yield f"{each[0].upper()}{each[1:]}. Resolve this before cutting over."
     if state.fences:
         yield (
-            f"The source is still fenced by attempt {state.fences[0]}. A replicator lifts the fences up "
-            f"to attempt {status.record.attempt}; a fence with a higher number belongs to an earlier "
-            "standby, which may be serving."
+            f"The source is still fenced by cutover attempt {state.fences[0]}. The replicators automatically "
+            f"lift fences from attempts up to {status.record.attempt}. A fence with a higher number was set by a "
+            "previous standby, which may be serving clients."
         )
     elif state.revision < status.revision:
-        detail = f"it is at revision {state.revision}, the standby at {status.revision}"
+        detail = f"the source is at revision {state.revision}, but the standby is already at {status.revision}"
         yield _sentences(Obstacle.DIVERGED, detail)
     elif not state.obstacles and (behind := lag(fence, member)):
         yield behind
@@ -98,7 +108,7 @@ def of_clients(
     *,
     is_zetcd: bool,
 ) -> Iterator[Difference]:
-    """Yield the differences that the source's clients would notice, and those that cannot be checked."""
+    """Yield the differences that clients would notice after a cutover, plus anything that cannot be checked."""
     if etcd is None:
         yield from probes.higher_limits(config, options)
         yield _unseen("unseen-settings")
@@ -107,8 +117,8 @@ def of_clients(
     if not comparison.demands_certificates(config) and probes.refuses_strangers(options):
         yield Difference(
             "client-transport-security",
-            "This member would admit clients without a certificate, which the source refuses. "
-            "Give [client-transport-security] the source's trusted-ca-file and client-cert-auth.",
+            "The source requires a client certificate, but this member would accept clients without one. Set "
+            "trusted-ca-file and client-cert-auth in [client-transport-security] to match the source.",
         )
     if not is_zetcd:
         yield from of_machine(config, status, etcd)
@@ -121,9 +131,9 @@ def of_clients(
 
 
 def of_edit(config: Config, edited_at: float, *, is_zetcd: bool) -> Iterator[Difference]:
-    """Report a configuration file that was edited after the member started.
+    """Report a problem if the configuration file has been edited since the member started.
 
-    This blocks only a migration from etcd, which cannot be undone.
+    An edited file blocks the cutover only when migrating from etcd, because that migration cannot be undone.
     """
     status = ask(config).status
     if status is not None and status.uptime_seconds > time() - edited_at >= 0:
@@ -138,7 +148,7 @@ def _unseen(code: str) -> Difference:
 def of_machine(
     config: Config, status: StandbyStatus, etcd: LocalEtcd | None
 ) -> Iterator[Difference]:
-    """Yield the problems with the member and its etcd that can be detected only on this machine."""
+    """Run the checks that require local access to the zetcd and etcd members, and yield any problems."""
     yield from comparison.open_ports(config, has_users=status.is_auth_enabled)
     if etcd is not None:
         yield from comparison.of_settings(config, etcd.config)
@@ -152,7 +162,10 @@ def of_machine(
 
 
 def lag(fence: Fence, member: MemberSocket) -> str:
-    """Describe the standby's lag, or return an empty string once the lag is small enough."""
+    """Wait briefly for the standby to catch up.
+
+    Return an empty string as soon as the lag is acceptable, or a message describing the lag if the wait times out.
+    """
     end = monotonic() + _LAG_PATIENCE_SECONDS
     while True:
         revision, due = fence.revision(), monotonic() + _LAG_SECONDS_MAX
@@ -162,13 +175,13 @@ def lag(fence: Fence, member: MemberSocket) -> str:
             return ""
         if monotonic() >= end:
             return (
-                f"The standby is {behind:,} revisions and more than {_LAG_SECONDS_MAX} s behind its source. "
-                "Wait until it has caught up; zetcd status shows the lag."
+                f"The standby is {behind:,} revisions (more than {_LAG_SECONDS_MAX} s) behind its source. Wait "
+                "for it to catch up. You can monitor the lag with zetcd status."
             )
 
 
 def refusal_of(error: SourceError) -> str:
-    """Return the cause of a failed call, and its remedy."""
+    """Return a message explaining why a call to the source failed and how to fix the problem."""
     obstacles = {
         Code.FAILED_PRECONDITION: Obstacle.WRONG_SOURCE,
         Code.PERMISSION_DENIED: Obstacle.DENIED,
@@ -184,7 +197,7 @@ def _sentences(obstacle: Obstacle, detail: str) -> str:
 
 
 class Entrances:
-    """Connections to all of an etcd's advertised URLs, like those of its clients."""
+    """Connects to each of etcd's advertised URLs in the same way that a client would."""
 
     def __init__(self, config: Config, options: SourceOptions) -> None:
         self._config, self._options = config, options
@@ -196,12 +209,12 @@ class Entrances:
         self._stack.close()
 
     def check(self, source: Source, fence: Fence, status: StandbyStatus) -> Iterator[str]:
-        """Yield the routes to etcd that would bypass a hold; raises `SourceError`."""
+        """Report each route to etcd that would remain open during a cutover. May raise `SourceError`."""
         listed = source.call("Cluster/MemberList", pb.MemberListRequest(), pb.MemberListResponse)
         if not self._config.standby.pass_to or not passes_through(status.record):
             yield (
-                "This member passes no clients to etcd. Move etcd to another port and set [standby] pass-to: "
-                'see "Put zetcd in front of etcd" in `zetcd manual migrate`.'
+                "This member is not forwarding client traffic to etcd. Move etcd to another port and set "
+                '[standby] pass-to. See "Put zetcd in front of etcd" in `zetcd manual migrate`.'
             )
         ours = {
             address: each.id for each in status.members for address in _addresses(each.client_urls)
@@ -210,9 +223,10 @@ class Entrances:
             for address in _addresses(tuple(member.clientURLs)):
                 if address not in ours:
                     yield (
-                        f"Clients of {address} bypass the standby: etcd's member {member.name} advertises "
-                        "it, and no member of the standby does. Make a member of the standby listen "
-                        "there, add the address to its advertise-client-urls, and set [standby] pass-to."
+                        f"Clients that connect to {address} bypass the standby, because that address is "
+                        f"advertised by etcd member {member.name} but not by any standby member. Configure a "
+                        "standby member to listen on the address, add it to that member's "
+                        "advertise-client-urls, and set [standby] pass-to."
                     )
                     continue
                 yield from self._check_url(address, fence)
@@ -227,43 +241,50 @@ class Entrances:
             fence.check_cluster(status.header.cluster_id)
         except SourceError as error:
             yield (
-                f"{address} does not lead to the source: {error.text}. "
-                "Both etcd and zetcd must run on that machine, zetcd with [standby] pass-to."
+                f"Cannot reach the source through {address}: {error.text}. Make sure that both etcd and zetcd "
+                "are running on that machine and that zetcd has [standby] pass-to set."
             )
             return
         if status.version.startswith(_WEAK_FENCE):
             quota = self._quota(address)
             if status.dbSize >= _NEAR_QUOTA * quota:
                 yield (
-                    f"etcd {status.version} at {address} uses {status.dbSize // _MIB:,} MiB of its quota of "
-                    f"{quota // _MIB:,} MiB, and its alarm NOSPACE would lift the fence. "
-                    "Compact and defragment it, or raise its --quota-backend-bytes."
+                    f"etcd {status.version} at {address} is using {status.dbSize // _MIB:,} MiB of its "
+                    f"{quota // _MIB:,} MiB quota. In this version, a NOSPACE alarm would override the fence. "
+                    "Compact and defragment etcd, or increase its --quota-backend-bytes."
                 )
 
     def _quota(self, address: WebAddress) -> int:
-        """Read the quota from etcd's metrics, for versions whose status omits it."""
+        """Read the quota from etcd's metrics, for versions that do not include it in the status response."""
         found = _QUOTA_METRIC.search(probes.http_get(address, self._options.tls, "/metrics")[1])
         return int(float(found[1])) if found else _ETCD_DEFAULT_QUOTA
 
     def check_certificates(self, address: WebAddress) -> Iterator[str]:
-        """Test this member's certificate, which no client has seen yet, and its rules for client certificates."""
+        """Check that clients and this member would accept each other's certificates.
+
+        No real client sees the member's certificate until the cutover.
+        """
         try:
             refusal = self._refusal_of(self._options.tls, address)
         except OSError as error:
             yield (
-                f"Clients of {address} would refuse this member's certificate: "
-                f"{getattr(error, 'verify_message', error)} "
-                "Put etcd's certificate and key into [client-transport-security]."
+                f"Clients connecting to {address} would reject this member's certificate: "
+                f"{getattr(error, 'verify_message', error)} Configure [client-transport-security] with etcd's "
+                "certificate and key."
             )
             return
         if refusal:
             yield (
-                f"This member would refuse the clients of {address}, as it refuses this command: {refusal}. "
-                "Give [client-transport-security] etcd's trusted-ca-file and client-cert-auth."
+                "This member rejected a test connection from this command, so it would also reject clients "
+                f"connecting to {address}: {refusal}. Set trusted-ca-file and client-cert-auth in "
+                "[client-transport-security] to match etcd."
             )
 
     def _refusal_of(self, tls: TlsOptions, address: WebAddress) -> str:
-        """Run a TLS handshake in memory; return why this member refuses such a client. Raises `OSError`."""
+        """Run an in-memory TLS handshake, and return this member's reason for rejecting the client, if any.
+
+        Raise `OSError` if the handshake fails.
+        """
         up, down = ssl.MemoryBIO(), ssl.MemoryBIO()
         client = tls_context(tls).wrap_bio(down, up, server_hostname=address.host)
         listener = server_side(self._config, self._config.client_transport_security)
@@ -274,7 +295,7 @@ class Entrances:
         return listener.admission.refusal_of(server)
 
     def open_streams(self) -> None:
-        """Open a stream at each URL that `check` has found, for `still_open`; raises `SourceError`."""
+        """Open a stream to each URL found by `check`, for `still_open` to monitor. May raise `SourceError`."""
         for address, source in self._sources.items():
             source.call("Maintenance/Status", pb.StatusRequest(), pb.StatusResponse)
             request = pb.WatchRequest(progress_request=pb.WatchProgressRequest())
@@ -282,7 +303,10 @@ class Entrances:
             self._streams[address] = stream
 
     def still_open(self, seconds: float) -> list[str]:
-        """Return the URLs that a confirmed hold has not closed within ``seconds``. They bypass the standby."""
+        """Return the URLs whose streams are still open after waiting ``seconds``.
+
+        The standby closes every stream when it pauses clients, so these URLs must be bypassing it.
+        """
         end, found = monotonic() + seconds, []
         for address, stream in self._streams.items():
             with suppress(SourceError):
@@ -294,6 +318,6 @@ class Entrances:
 
 def _addresses(urls: tuple[str, ...]) -> Iterator[WebAddress]:
     for url in urls:
-        # etcd may also advertise Unix sockets, which cannot be passed through.
+        # etcd may also advertise Unix sockets. Skip them, because they cannot be proxied.
         with suppress(InvalidArgument):
             yield parse_web_address(url)

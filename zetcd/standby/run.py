@@ -1,6 +1,7 @@
-"""``zetcd standby run``: the threads that connect one `Follower` to the source and the member.
+"""Implements ``zetcd standby run`` as threads that connect a `Follower` to the source and the local member.
 
-Each task has a thread and connections of its own, so that neither a snapshot nor many leases delay an event.
+Each task has its own thread and connections, so that downloading a snapshot or copying a large number of leases does
+not delay event replication.
 """
 
 from __future__ import annotations
@@ -35,31 +36,32 @@ from zetcd.standby.following import Follower, Joiner, Obstructed, Origin, leases
 from zetcd.standby.source import Source, SourceError, SourceOptions, Stream
 from zetcd.supervision.status_query import ask
 
-#: How often the member is asked for its state while nothing is proposed.
+#: How often to poll the member's status when there is nothing to propose.
 _TICK_SECONDS: Final = 0.1
 _POLL_SECONDS: Final = 0.5
 #: Minimum interval between proposals, so that a steady stream of writes is batched into fewer log entries.
 _BATCH_SECONDS: Final = 0.01
 _PROPOSAL_SECONDS: Final = 10.0
-#: If a lagging watch delivers nothing for this long, its source member is assumed to be partitioned.
+#: If the watch is lagging and delivers nothing for this long, the source member serving it is assumed to be
+#: partitioned.
 _STALL_SECONDS: Final = 10.0
-#: How long a TTL is cached. A lease id can be granted again with another TTL.
+#: How long lease TTLs are cached. Entries must expire because a lease id can be reused with a different TTL.
 _TTL_SECONDS: Final = 1.0
-#: Intervals at which a replicator that is not in charge copies leases and users, in case the one in charge has died.
+#: How often an inactive replicator copies leases and users, in case the active replicator has died.
 _SPARE_LEASES_SECONDS: Final = 5.0
 _SPARE_USERS_SECONDS: Final = 30.0
-#: The number of keys from one revision that are checked against the member's store.
+#: The number of keys to sample from a revision when checking it against the member's store.
 _SAMPLE_KEYS: Final = 4
-#: Bytes of watch responses that are buffered in one step.
+#: The size limit, in bytes, for a batch of watch responses that are added to the buffer together.
 _BACKLOG_BYTES_MAX: Final = 1024 * 1024
-#: Bytes reserved in a log entry for the envelope around a revision.
+#: The number of bytes reserved in each log entry for the message that wraps a revision.
 _ENVELOPE_BYTES: Final = 4_096
 
 Task = Callable[[Source, MemberSocket], None]
 
 
 class Replicator:
-    """Follows the source for one member."""
+    """Replicates changes from the source cluster on behalf of one member."""
 
     def __init__(self, config: Config, config_file: Path, options: SourceOptions) -> None:
         self._config, self._config_file, self._options = config, config_file, options
@@ -74,7 +76,7 @@ class Replicator:
         self._counterpart = CounterpartProbe(config)
 
     def run(self, notify_socket: str = "") -> bool:
-        """Run until SIGTERM or SIGINT and return True, or return False if a thread crashes."""
+        """Run until SIGTERM or SIGINT is received. Return True in that case, or False if a thread crashes."""
         tasks: dict[str, tuple[Task, float]] = {
             "watch": (self._watch, _TICK_SECONDS),
             "replay": (self._replay, 0.0),
@@ -100,14 +102,15 @@ class Replicator:
         return False
 
     def _report(self) -> None:
-        """Report to the member's supervisor, and pick up any change of ``pass-to``."""
+        """Send a status report to the member's supervisor, and pick up any change to ``pass-to``."""
         with self._changed:
             report = replace(self._core.report(monotonic()), counterpart=self._counterpart.found)
         status = ask(self._config, replicator=report).status
         apply = status.states.apply if status is not None and status.state == "ready" else None
         with self._changed:
             if self._core.status is None and (status is None or apply is not None):
-                # A primary opens its socket only after the first report, and a 0.4.0 primary only during a cutover.
+                # Get the role from the supervisor, because the member's socket may not be open. A primary opens it only
+                # after the replicator's first report or, in version 0.4.0, only during a cutover.
                 is_primary = apply is not None and apply.standby_phase is None
                 self._core.role_is(is_primary=is_primary, now=monotonic())
         with suppress(OSError, ConfigError):
@@ -120,7 +123,7 @@ class Replicator:
         return self._config.standby.pass_to if not status or passes_through(status.record) else ""
 
     def _repeat(self, name: str, task: Task, pause: float) -> None:
-        """Run a task repeatedly, backing off while it fails."""
+        """Run a task in a loop, backing off after failures."""
         member, failures = MemberSocket(self._config), 0
         while True:
             pass_to = self._pass_to()
@@ -156,7 +159,10 @@ class Replicator:
     # --- events -------------------------------------------------------------------------------------
 
     def _watch(self, source: Source, _: MemberSocket) -> None:
-        """Fill the buffer until it is discarded. No call needs a quorum, so this also works during a hold."""
+        """Watch the source and add its events to the buffer until the buffer is discarded.
+
+        None of the calls require a quorum, so this also works while the source is on hold.
+        """
         core = self._core
         if core.is_primary or core.is_stopped:
             source.close()
@@ -191,7 +197,7 @@ class Replicator:
             answer = stream.next(_TICK_SECONDS)
             if answer is None:
                 if stream.is_complete or monotonic() - heard_at > _STALL_SECONDS:
-                    raise source.failure(Code.UNAVAILABLE, "its watch has stopped")
+                    raise source.failure(Code.UNAVAILABLE, "the watch stopped delivering events")
                 continue
             heard_at = monotonic()
             if answer.created and not answer.canceled:
@@ -203,7 +209,8 @@ class Replicator:
                     _check_watch(source, each, start)
                     revisions += joiner.join(_events_of(each.events), is_fragment=each.fragment)
             finally:
-                # Keep the revisions received before a failure, because they may be the source's last.
+                # Buffer the revisions received so far even after a failure, because they may be the last ones that the
+                # source ever sends.
                 self._buffer(revisions, ttls.of(leases_of(revisions)), generation, heard_at)
 
     def _buffer(
@@ -251,8 +258,8 @@ class Replicator:
             core.member_answered(status, monotonic())
             sample, is_before = core.sample, core.is_member_before_buffer
         if is_before:
-            # The member may merely lag behind its cluster. Check first, because the source may no longer have the
-            # buffered revisions.
+            # The member may just be lagging behind the rest of its cluster. Rule that out before discarding the buffer,
+            # because the source may no longer have the buffered revisions.
             status = member.ask(SwitchRequest(), _PROPOSAL_SECONDS)
             with self._changed:
                 core.member_answered(status, monotonic())
@@ -263,10 +270,10 @@ class Replicator:
             with self._changed:
                 core.sample_agrees(sample)
 
-    # --- what has no events -------------------------------------------------------------------------
+    # --- state not covered by watches ---------------------------------------------------------------
 
     def _standby(self, source: Source) -> StandbyStatus | None:
-        """Return the member's state if its cluster is a standby."""
+        """Return the member's status if its cluster is a standby, or None otherwise."""
         status = self._core.status
         if status is None or not status.record.is_standby:
             source.close()
@@ -305,7 +312,7 @@ class Replicator:
         if status is not None:
             admission.close_like_source(source, member, status)
         if not self._is_root and not self._core.is_primary:
-            # Detect missing permissions now, rather than when a password changes.
+            # Check for missing permissions up front, instead of discovering them when a password changes.
             source.call("Auth/UserList", pb.AuthUserListRequest(), pb.AuthUserListResponse)
             self._is_root = True
         if status is None or not status.record.peer or not mirror.has_other_users(source, status):
@@ -316,7 +323,7 @@ class Replicator:
 
 
 class _GrantedTtls:
-    """A cache of lease TTLs, which watch events do not include."""
+    """Caches lease TTLs, which have to be fetched separately because watch events do not include them."""
 
     def __init__(self, source: Source) -> None:
         self._source = source
@@ -324,7 +331,7 @@ class _GrantedTtls:
         self._since = monotonic()
 
     def of(self, leases: Iterable[LeaseID]) -> Mapping[LeaseID, int]:
-        """Ask the source for all unknown leases at once."""
+        """Return the TTLs for ``leases``, fetching any uncached ones from the source in a single batch."""
         if monotonic() - self._since > _TTL_SECONDS:
             self._known, self._since = {}, monotonic()
         if unknown := [each for each in leases if each not in self._known]:
@@ -335,7 +342,10 @@ class _GrantedTtls:
 def _with_backlog(
     first: pb.WatchResponse, stream: Stream[pb.WatchResponse]
 ) -> Iterator[pb.WatchResponse]:
-    """Yield a response and those that have already arrived after it, so that their leases share a round trip."""
+    """Yield ``first``, followed by any responses that are already queued on the stream.
+
+    Batching the responses allows their lease TTLs to be fetched in a single round trip.
+    """
     yield first
     size = first.ByteSize()
     while size < _BACKLOG_BYTES_MAX and (answer := stream.next(0.0)) is not None:
@@ -351,12 +361,15 @@ def _obstacle_of(error: SourceError) -> Obstructed:
 
 def _check_watch(source: Source, answer: pb.WatchResponse, start: Revision) -> None:
     if answer.compact_revision:
-        detail = f"it has no revisions before {answer.compact_revision}; the watch began at {start}"
+        detail = (
+            f"the watch started at revision {start}, but the oldest available revision is "
+            f"{answer.compact_revision}"
+        )
         raise Obstructed(Obstacle.COMPACTED, detail)
     if answer.canceled:
         is_denied = "permission denied" in answer.cancel_reason
         code = Code.PERMISSION_DENIED if is_denied else Code.UNAVAILABLE
-        raise source.failure(code, f"it ended the watch: {answer.cancel_reason}")
+        raise source.failure(code, f"the source canceled the watch: {answer.cancel_reason}")
 
 
 def _events_of(events: Iterable[kv_pb2.Event]) -> Iterable[Event]:
@@ -371,9 +384,9 @@ def _events_of(events: Iterable[kv_pb2.Event]) -> Iterable[Event]:
 def _compare(member: MemberSocket, events: tuple[Event, ...]) -> None:
     """Raise `Obstructed` unless the member's store matches ``events`` at their revision."""
     revision = events[0].kv.mod_revision
-    # An earlier event of a key may be overwritten within the revision.
+    # A key can change more than once within a revision, so check only the last event for each key.
     for key, event in list({each.kv.key: each for each in events}.items())[:_SAMPLE_KEYS]:
         page = member.keys(KeysQuery(revision, key))
         found = page.kvs[0] if page.kvs and page.kvs[0].key == key else None
         if not page.refusal and found != (event.kv if event.type is EventType.PUT else None):
-            raise Obstructed(Obstacle.DIVERGED, f"they differ at revision {revision}")
+            raise Obstructed(Obstacle.DIVERGED, f"the two stores differ at revision {revision}")

@@ -1,7 +1,9 @@
-"""Calls the etcd API of a standby's source (etcd or zetcd). Calls block, and a `Source` is not thread-safe.
+"""Provides an etcd API client for a standby's source cluster, which can be etcd or zetcd.
 
-This module does not use `zetcd.client`, which hides details that a standby needs: watch fragments, cluster ids, and
-which member answered.
+All calls are blocking, and `Source` is not thread-safe.
+
+This module does not use `zetcd.client`, because that client hides details that a standby needs: watch fragments,
+cluster ids, and which member responded.
 """
 
 from __future__ import annotations
@@ -44,35 +46,42 @@ from zetcd.messages.base import Message as Struct
 R = TypeVar("R", bound=Message)
 S = TypeVar("S", bound=Struct)
 
-#: Default timeout of a call.
+#: The default timeout for calls to the source.
 CALL_SECONDS: Final = 5.0
 _CONNECT_SECONDS: Final = 2.0
-#: Maximum number of concurrent requests in `Source.calls`. With an 80 ms round trip, this allows 6,400 a second.
+#: The maximum number of concurrent requests in `Source.calls`. With an 80 ms round trip time, this allows 6,400
+#: requests per second.
 _WINDOW: Final = 512
 _READ_BYTES: Final = 1024 * 1024
-#: Errors that logging in again resolves.
+#: Errors that can be resolved by logging in again.
 _NEEDS_LOGIN: Final = (InvalidAuthToken.text, AuthOldRevision.text, UserEmpty.text)
 
 
 @dataclass(frozen=True, slots=True)
 class SourceOptions:
-    """The source's endpoints, and the credentials for it."""
+    """The endpoints and credentials for connecting to the source cluster."""
 
-    #: ``http://`` or ``https://`` URLs of its members.
+    #: The ``http://`` or ``https://`` URLs of the source's members.
     endpoints: tuple[str, ...]
     tls: TlsOptions = field(default_factory=TlsOptions)
     user: str = ""
     password: str = field(default="", repr=False)
 
     def host_of(self, advertised: Sequence[str]) -> str:
-        """Return the certificate name of the source member at ``pass-to``, whose URLs the standby has taken over."""
+        """Return the host name to expect in the certificate of the source member at ``pass-to``.
+
+        ``advertised`` contains the client URLs that the standby has taken over from that member.
+        """
         named = [parse_web_address(each).host for each in self.endpoints]
         own = [urlsplit(each).hostname or "" for each in advertised if each.startswith("https://")]
         return next(each for each in [*filter(named.__contains__, own), *own, *named] if each)
 
 
 class SourceError(Exception):
-    """A call has failed. With UNAVAILABLE and DEADLINE_EXCEEDED, its outcome is unknown."""
+    """Raised when a call to the source fails.
+
+    If the code is UNAVAILABLE or DEADLINE_EXCEEDED, the outcome of the call is unknown.
+    """
 
     def __init__(self, endpoint: str, code: Code, text: str) -> None:
         super().__init__(f"{endpoint}: {text}")
@@ -80,13 +89,13 @@ class SourceError(Exception):
 
     @property
     def is_denial(self) -> bool:
-        """Whether the source refuses the caller's credentials."""
+        """Whether the source denied access to the caller."""
         is_denied = self.code in (Code.PERMISSION_DENIED, Code.UNAUTHENTICATED)
         return is_denied or self.text in (AuthFailed.text, UserEmpty.text, UserNotFound.text)
 
 
 class _Certificates:
-    """The TLS context for new connections, which is rebuilt when one of its files has changed."""
+    """Provides the TLS context for new connections, rebuilding it when a certificate or key file changes."""
 
     def __init__(self, options: TlsOptions) -> None:
         self._options = options
@@ -94,7 +103,10 @@ class _Certificates:
         self._stamps: list[tuple[int, int]] = []
 
     def context(self) -> ssl.SSLContext:
-        """Keep the last good context while a renewal has replaced only some of the files."""
+        """Return the current TLS context.
+
+        If a certificate renewal has replaced only some of the files so far, return the last valid context.
+        """
         options = self._options
         paths = filter(None, (options.ca_file, options.cert_file, options.key_file))
         with suppress(OSError, InvalidArgument):
@@ -105,25 +117,28 @@ class _Certificates:
 
 
 class Source:
-    """One connection to the source, made by the first call. After it is lost, the next call tries the next member."""
+    """A connection to the source cluster, opened on first use.
+
+    If the connection is lost, the next call fails over to the next member.
+    """
 
     def __init__(self, options: SourceOptions, pass_to: str = "", host: str = "") -> None:
         """Store the options without connecting.
 
         Args:
-            options: where the source is.
-            pass_to: ``host:port`` of the member on this machine. It is tried first, even when reconnecting,
-                because a hold closes the other routes.
-            host: the name in that member's certificate; see `SourceOptions.host_of`.
+            options: the source's endpoints and credentials.
+            pass_to: the ``host:port`` of the source member on this machine. This address is tried first, even when
+                reconnecting, because all other routes to the source are closed while clients are paused.
+            host: the host name in the local source member's certificate; see `SourceOptions.host_of`.
 
         Raises:
-            InvalidArgument: an endpoint or a file of ``options`` cannot be used.
+            InvalidArgument: ``options`` specifies an invalid endpoint or an unusable file.
         """
         self._options = options
         addresses = [parse_web_address(each) for each in options.endpoints]
         has_tls = any(each.scheme == "https" for each in addresses)
         self._tls = _Certificates(options.tls) if has_tls else None
-        #: Addresses in the order in which they are tried, with the name in their certificates.
+        #: The addresses to try, in order, each paired with the host name expected in its certificate.
         self._ways: deque[tuple[WebAddress, str]] = deque()
         for each in addresses:
             if pass_to:
@@ -133,7 +148,7 @@ class Source:
         self._link: tuple[Carrier, Connection] | None = None
         self._arrived: dict[int, deque[Received | Ended]] = {}
         self._token: str | None = None
-        #: The calls that the connected member has refused as unknown.
+        #: The request types that the connected member has rejected as unimplemented.
         self._lacking: set[type[Struct]] = set()
 
     def __enter__(self) -> Self:
@@ -149,11 +164,11 @@ class Source:
 
     @property
     def is_verified(self) -> bool:
-        """Whether the current source member must prove its identity with a certificate."""
+        """Whether the current source member's identity is verified with a certificate."""
         return self._ways[0][0].scheme == "https" and not self._options.tls.skips_verification
 
     def close(self) -> None:
-        """End the connection and its streams; a later call makes another."""
+        """Close the connection and its streams. The next call reconnects automatically."""
         if self._link is not None:
             self._link[0].close()
         self._link = None
@@ -161,14 +176,17 @@ class Source:
         self._lacking.clear()
 
     def leave(self) -> None:
-        """Close the connection, and ask another member next."""
+        """Close the connection and switch to another member for the next call."""
         self.close()
         self._ways.rotate(-1)
 
     # --- calls ------------------------------------------------------------------------------------
 
     def login(self, seconds: float = CALL_SECONDS) -> None:
-        """Get a new token if a user is configured and the source uses authentication. Calls do this automatically."""
+        """Fetch a new auth token if a user is configured and the source has authentication enabled.
+
+        `call` and `calls` do this automatically when necessary.
+        """
         self._token = None
         token = ""
         if self._options.user:
@@ -186,18 +204,21 @@ class Source:
     def call(
         self, method: str, request: Message, kind: type[R], seconds: float = CALL_SECONDS
     ) -> R:
-        """Call a method, given as a name such as ``KV/Range`` or as a full path, and return its response.
+        """Call a gRPC method and return its response.
+
+        ``method`` is either a short name, such as ``KV/Range``, or a full path.
 
         Raises:
-            SourceError: the call timed out after ``seconds``, or was refused.
+            SourceError: the call was rejected or did not complete within ``seconds``.
         """
         return self.calls(method, [request], kind, seconds)[0]
 
     def call_zetcd(
         self, request: Struct, kind: type[S], seconds: float = CALL_SECONDS
     ) -> tuple[int, S]:
-        """Make a zetcd-specific call, and return the cluster id and the response. Errors are the same as for `call`."""
-        # These calls have no generated classes, so their fields travel as unknown fields of `Empty`.
+        """Make a zetcd-specific call and return the cluster id and response. Raise the same errors as `call`."""
+        # These calls have no generated protobuf classes, so their payloads are carried as unknown fields of an `Empty`
+        # message.
         carried = self.call(
             CALLS[type(request)].grpc_path, Empty.FromString(encode(request)), Empty, seconds
         )
@@ -205,12 +226,15 @@ class Source:
         try:
             return pb.CompactionResponse.FromString(data).header.cluster_id, decode(kind, data)
         except (DecodeError, ValueError):
-            raise self.failure(Code.UNAVAILABLE, "its answer does not decode") from None
+            raise self.failure(Code.UNAVAILABLE, "cannot decode the response") from None
 
     def call_if_served(
         self, request: Struct, kind: type[S], seconds: float = CALL_SECONDS
     ) -> tuple[int, S] | None:
-        """As `call_zetcd`, but return None if the source lacks the call, as etcd and earlier releases do."""
+        """Make a call like `call_zetcd`, but return None if the source does not implement it.
+
+        This happens when the source is etcd or an older zetcd release.
+        """
         if type(request) not in self._lacking:
             try:
                 return self.call_zetcd(request, kind, seconds)
@@ -227,7 +251,8 @@ class Source:
         try:
             return list(self._answers(method, requests, kind, seconds))
         except SourceError as error:
-            # Without a token, a source that has just enabled authentication uses the certificate's name.
+            # Also log in if a request without a token was denied. The source may have just enabled authentication and
+            # taken the user name from the client certificate.
             needs_login = error.text in _NEEDS_LOGIN or (error.is_denial and self._token == "")
             if not needs_login or not self._options.user:
                 raise
@@ -254,9 +279,11 @@ class Source:
     def stream(
         self, method: str, request: Message, kind: type[R], *, ends: bool = True
     ) -> Stream[R]:
-        """Start a streaming call, which ends if its member loses the leader. A watch needs ``ends=False``.
+        """Start a streaming call that is canceled if the source member loses its leader.
 
-        It does not renew the token: make a `call` first.
+        Pass ``ends=False`` for a watch.
+
+        This method does not refresh the auth token, so use `call` first to get a valid one.
         """
         return self._begin(method, request, kind, {"hasleader": "true"}, ends=ends)
 
@@ -285,10 +312,10 @@ class Source:
         self._flush()
         return Stream(self, connection, number, kind)
 
-    # --- for Stream ---------------------------------------------------------------------------------
+    # --- used by Stream -----------------------------------------------------------------------------
 
     def take(self, connection: Connection, number: int, seconds: float) -> Received | Ended | None:
-        """Return the next event of a call; None if nothing arrives within ``seconds``."""
+        """Return the next event for a call, or None if nothing arrives within ``seconds``."""
         deadline = time.monotonic() + seconds
         if self._link is None or self._link[1] is not connection:
             raise SourceError(self.endpoint, Code.UNAVAILABLE, "the connection was lost")
@@ -303,14 +330,14 @@ class Source:
         return event
 
     def forget(self, connection: Connection, number: int) -> None:
-        """Cancel a call, unless it has ended."""
+        """Cancel a call if it is still in progress."""
         if self._link is not None and self._link[1] is connection:
             self._arrived.pop(number, None)
             connection.cancel(number)
             self._flush()
 
     def failure(self, code: Code, text: str) -> SourceError:
-        """Return an error for the connected member, and switch to another member if that may help."""
+        """Build a `SourceError` for the current endpoint, and fail over to another member if that might help."""
         error = SourceError(self.endpoint, code, text)
         if code in (Code.UNAVAILABLE, Code.DEADLINE_EXCEEDED):
             self.leave()
@@ -324,7 +351,7 @@ class Source:
             if output:
                 carrier.socket.sendall(output)
         except OSError:
-            return  # It has ended; the next read says why.
+            return  # The connection is closed. The next read reports the reason.
 
     def _receive(self, seconds: float) -> bool:
         """Dispatch incoming data to the pending calls; return False if none arrives within ``seconds``."""
@@ -340,7 +367,7 @@ class Source:
         except OSError:
             data, events = b"", []
         except ConnectionFault as error:
-            raise self.failure(Code.UNAVAILABLE, f"it broke HTTP/2: {error.reason}") from None
+            raise self.failure(Code.UNAVAILABLE, f"HTTP/2 protocol error: {error.reason}") from None
         if not data:
             raise self.failure(Code.UNAVAILABLE, carrier.reason)
         for event in events:
@@ -353,7 +380,7 @@ class Source:
 
 
 class Stream(Generic[R]):
-    """The response stream of one call."""
+    """The stream of responses to a single call."""
 
     def __init__(self, source: Source, connection: Connection, number: int, kind: type[R]) -> None:
         self._source, self._connection, self._number, self._kind = source, connection, number, kind
@@ -364,7 +391,7 @@ class Stream(Generic[R]):
         """Return the next response, or None if the stream is complete or nothing arrives within ``seconds``.
 
         Raises:
-            SourceError: the call has failed.
+            SourceError: the call failed.
         """
         if self.is_complete:
             return None
@@ -373,7 +400,7 @@ class Stream(Generic[R]):
             try:
                 return self._kind.FromString(event.message)
             except DecodeError:
-                raise self._source.failure(Code.UNAVAILABLE, "its answer does not decode") from None
+                raise self._source.failure(Code.UNAVAILABLE, "cannot decode the response") from None
         if event is not None:
             self.close()
             if event.status.code != Code.OK:
@@ -382,22 +409,26 @@ class Stream(Generic[R]):
         return None
 
     def all(self, seconds: float) -> Iterator[R]:
-        """Yield the responses until the call ends, waiting up to ``seconds`` for each."""
+        """Yield responses until the call completes, waiting up to ``seconds`` for each one."""
         try:
             while (answer := self.next(seconds)) is not None:
                 yield answer
         finally:
             self.close()
         if not self.is_complete:
-            raise self._source.failure(Code.DEADLINE_EXCEEDED, f"no answer within {seconds:.3g} s")
+            raise self._source.failure(
+                Code.DEADLINE_EXCEEDED, f"no response within {seconds:.3g} s"
+            )
 
     def only(self, seconds: float) -> R:
         """Return the single response of a unary call."""
         answers = list(self.all(seconds))
         if len(answers) != 1:
-            raise self._source.failure(Code.UNAVAILABLE, f"it gave {len(answers)} answers")
+            raise self._source.failure(
+                Code.UNAVAILABLE, f"expected one response, but received {len(answers)}"
+            )
         return answers[0]
 
     def close(self) -> None:
-        """Cancel the call, unless it has ended."""
+        """Cancel the call if it is still in progress."""
         self._source.forget(self._connection, self._number)

@@ -1,4 +1,4 @@
-"""``zetcd standby cutover``: carries out the steps that `cutover` decides, and prints their progress."""
+"""Implements ``zetcd standby cutover`` by running the steps chosen by `cutover` and printing progress."""
 
 from __future__ import annotations
 
@@ -33,18 +33,19 @@ from zetcd.standby.source import Source, SourceError, SourceOptions
 __all__ = ["Cutover", "NotDone", "Say", "promote"]
 
 _POLL_SECONDS: Final = 0.005
-#: A closed connection is noticed within this time.
+#: The maximum time it takes to detect that a connection has been closed.
 _CLOSING_SECONDS: Final = 0.5
-#: Maximum number of retries of the final comparison after a lost connection.
+#: How many times the final comparison is retried if the connection is lost.
 _PROOF_RETRIES: Final = 2
 _FAILURES: Final = (SourceError, NotConnected, Obstructed)
 _SECOND: Final = (
-    "Another cutover is under way, or has just ended. This one has changed nothing. "
-    "Wait until it has ended, and run this command again to see its result."
+    "Another cutover is in progress or has just finished, so this command made no changes. Wait for the other "
+    "cutover to finish, then run this command again to see the result."
 )
 _OUTDATED: Final = (
-    "The source is a zetcd that cannot hold its clients. Upgrade all its members to 0.4.0 or later, "
-    "or cancel its downgrade. The standby follows it meanwhile."
+    "The source is a zetcd cluster whose version does not support pausing clients. Upgrade all of its members "
+    "to 0.4.0 or later or, if it is being downgraded, cancel the downgrade. The standby will keep replicating "
+    "in the meantime."
 )
 
 
@@ -55,7 +56,7 @@ def _text(error: Exception) -> str:
 
 
 class Cutover:
-    """One run of ``zetcd standby cutover``. Its methods raise `NotDone`."""
+    """A single run of ``zetcd standby cutover``. Methods raise `NotDone` on failure."""
 
     def __init__(
         self,
@@ -65,10 +66,10 @@ class Cutover:
         etcd: LocalEtcd | None = None,
         edited_at: float = 0.0,
     ) -> None:
-        """Ask the standby for its state.
+        """Connect to the standby and fetch its current state.
 
-        ``etcd`` is the process behind ``pass-to``, if its settings can be read. ``edited_at`` is the time of the
-        configuration file's last change.
+        ``etcd`` describes the etcd process that ``pass-to`` points to, if its settings are readable. ``edited_at`` is
+        the configuration file's modification time.
         """
         self._edited_at = edited_at
         self._config, self._say = config, say
@@ -84,7 +85,10 @@ class Cutover:
         self._stack.close()
 
     def _direct(self, options: SourceOptions) -> SourceOptions:
-        """Connect directly, because a late alarm sent to etcd's advertised URLs could reach the new primary."""
+        """Return options for connecting directly to the source.
+
+        A delayed alarm request sent to etcd's advertised URLs could otherwise reach the new primary.
+        """
         record, pass_to = self._status.record, self._config.standby.pass_to
         if not pass_to or (record.is_standby and not passes_through(record)):
             return options
@@ -93,26 +97,28 @@ class Cutover:
         return replace(options, endpoints=(f"{first.scheme}://{pass_to}",), tls=tls)
 
     def check(self) -> None:
-        """List what is not ready."""
+        """Run the readiness checks and report any problems."""
         record = self._status.record
         if not record.is_standby:
             self._refuse_primary()
             self._say(
-                f"The cutover was decided at revision {record.revision}. There is nothing to check."
+                f"The cutover was already committed at revision {record.revision}, so there is nothing to check."
             )
             return
         self._check()
-        self._say("Ready for a cutover. Nothing was changed.")
+        self._say("Ready for a cutover. No changes were made.")
 
     def run(self) -> None:
-        """Run whichever of the seven cutover steps remain."""
+        """Run the seven cutover steps, skipping any that are already complete."""
         self._await_earlier_attempt()
         if self._status.record.is_standby:
             self._check()
             self._attempt(self._prepare())
         else:
             self._refuse_primary()
-            self._say(f"The cutover was decided at revision {self._status.record.revision}.")
+            self._say(
+                f"The cutover was already committed at revision {self._status.record.revision}."
+            )
         self._finish()
 
     def _step(self, number: int, name: str, text: str) -> None:
@@ -122,23 +128,23 @@ class Cutover:
         record = self._status.record
         if record.phase is not Phase.OPEN or record.is_forced or not record.revision:
             raise NotDone(
-                "This cluster is a primary. Run the cutover beside a member of its standby."
+                "This cluster is a primary. Run the cutover on one of the standby cluster's hosts."
             )
 
     def _refuse_second(self) -> None:
-        """Report another command's hold if that caused the failure."""
+        """Raise `NotDone` if another cutover command has started an attempt in the meantime."""
         with suppress(NotConnected):
             if self._member.ask(StandbyQuery()).record.attempt > self._status.record.attempt:
                 raise NotDone(_SECOND) from None
 
     def _await_earlier_attempt(self) -> None:
-        """Wait for another command that holds the standby, and abandon its attempt if that command has died."""
+        """Wait for any earlier cutover attempt to finish, and abandon it if its command has died."""
         record, end = self._status.record, monotonic() + HOLD_SECONDS_MAX
         if not record.is_standby or not record.attempt:
             return
         if record.phase is Phase.HELD:
             self._say(
-                f"Attempt {record.attempt} of another command holds the clients. Waiting for it."
+                f"Clients are paused by another cutover command (attempt {record.attempt}). Waiting for it to finish."
             )
             with suppress(NotConnected):
                 while (
@@ -146,11 +152,14 @@ class Cutover:
                     and self._member.ask(StandbyQuery()).record.phase is Phase.HELD
                 ):
                     sleep(0.05)
-        # If the cleanup fails, the readiness checks report that.
+        # A failed cleanup will be reported by the readiness checks.
         self._settle(record.attempt, HOLD_SECONDS_MAX)
 
     def _settle(self, overdue: int, seconds: float = PATIENCE_SECONDS) -> str:
-        """Abandon the attempt unless it has promoted, and clean up; return what prevented the cleanup, if anything."""
+        """Clean up after an attempt, abandoning it unless the standby has been promoted.
+
+        Return an error message if the cleanup failed, or an empty string on success.
+        """
         end = monotonic() + seconds
         while True:
             try:
@@ -168,23 +177,25 @@ class Cutover:
             if monotonic() >= end:
                 return reason
 
-    # --- before the pause ---------------------------------------------------------------------------
+    # --- before clients are paused ------------------------------------------------------------------
 
     def _check(self) -> None:
         problems = list(dict.fromkeys(self._problems()))
         if problems:
             self._refuse_second()
             lines = "".join(f"\n  * {each}" for each in problems)
-            raise NotDone(f"Not ready for a cutover. Nothing was changed.{lines}")
+            raise NotDone(f"Not ready for a cutover. No changes were made.{lines}")
         kind = "zetcd" if self._fence.is_zetcd() else "etcd"
-        self._step(1, "Check", f"the standby follows {kind} {self._fence.peer:x}, and is ready")
+        self._step(
+            1, "Check", f"the standby is replicating from {kind} {self._fence.peer:x} and is ready"
+        )
 
     def _problems(self) -> Iterator[str]:
         status = self._status
         if status.record.phase is not Phase.OPEN:
             yield (
-                f"Attempt {status.record.attempt} of another cutover is {status.record.phase.name.lower()}. "
-                "Wait until it has ended."
+                f"Another cutover (attempt {status.record.attempt}) is in the {status.record.phase.name.lower()} "
+                "phase. Wait for it to finish."
             )
         yield from readiness.of_standby(self._config, status)
         if not status.record.peer:
@@ -202,10 +213,10 @@ class Cutover:
         except SourceError as error:
             yield readiness.refusal_of(error)
         except NotConnected as error:
-            yield f"The member does not answer: {error.detail}. See zetcd status."
+            yield f"The member is not responding: {error.detail}. Run zetcd status for details."
 
     def _differences(self) -> Iterator[str]:
-        """Yield the differences that prevent the cutover, and print the others."""
+        """Yield the differences between the clusters that block a cutover, and print the rest as notes."""
         options = replace(self._direct_options, endpoints=(self._source.endpoint,))
         is_zetcd = self._fence.is_zetcd()
         found = list(probes.absent_members(self._source)) if is_zetcd else []
@@ -227,35 +238,36 @@ class Cutover:
             yield problem
 
     def _prepare(self) -> Attempt:
-        """Do the work that grows with the size of the store before clients are paused."""
+        """Do all work that scales with the store size up front, before clients are paused."""
         try:
             revision = self._member.ask(StandbyQuery()).revision
             self._fence.revision()
             found = proof.compare(self._source, self._fence, self._member, revision)
             if found.difference:
                 raise NotDone(
-                    f"The stores differ at revision {revision}: {found.difference}. "
-                    "Nothing was changed. Seed the standby again."
+                    f"The stores differ at revision {revision}: {found.difference}. No changes were made. Reseed "
+                    "the standby."
                 )
             mirror.copy_users(self._source, self._member, self._config.data_dir)
             mirror.copy_leases(self._source, self._member, all_ttls=True)
-            self._step(2, "Prove", f"{found.equal_keys:,} keys are equal at revision {revision}")
+            self._step(2, "Prove", f"{found.equal_keys:,} keys match at revision {revision}")
             self._source.login()
             self._entrances.open_streams()
-            # Catch up first, so that clients do not wait for the backlog that built up during the comparison.
+            # Wait for the standby to catch up first, so that the backlog from the comparison does not prolong the pause
+            # for clients.
             if behind := readiness.lag(self._fence, self._member):
-                raise NotDone(f"{behind} Nothing was changed.")
+                raise NotDone(f"{behind} No changes were made.")
             attempt = begin(self._status.record, self._fence.state())
         except _FAILURES as error:
             self._refuse_second()
             raise NotDone(
-                f"The stores could not be compared: {_text(error)}. Nothing was changed. {AGAIN}"
+                f"Failed to compare the stores: {_text(error)}. No changes were made. {AGAIN}"
             ) from None
         if attempt is None:
             raise NotDone(_SECOND)
         return attempt
 
-    # --- the pause ------------------------------------------------------------------------------------
+    # --- while clients are paused ---------------------------------------------------------------------
 
     def _attempt(self, attempt: Attempt) -> None:
         began = monotonic()
@@ -263,7 +275,7 @@ class Cutover:
             while attempt.step is not Step.END:
                 attempt = self._advance(attempt, began)
         finally:
-            # This also runs after SIGINT and SIGTERM.
+            # This cleanup also runs if the command is interrupted by SIGINT or SIGTERM.
             is_promoted = attempt.step is Step.END and not attempt.reason
             unsettled = "" if is_promoted or attempt.is_second else self._settle(attempt.number)
         seconds = monotonic() - began
@@ -271,25 +283,29 @@ class Cutover:
             self._status = confirmed(self._member)
         record = self._status.record
         if attempt.is_second:
-            raise NotDone(f"{_SECOND} (It failed while {attempt.reason}.)")
+            raise NotDone(f"{_SECOND} (This attempt failed while {attempt.reason}.)")
         if not record.is_standby:
-            self._step(6, "Promote", f"this cluster serves; clients were held for {seconds:.2f} s")
+            self._step(
+                6,
+                "Promote",
+                f"this cluster is now serving; clients were paused for {seconds:.2f} s",
+            )
         elif unsettled:
             raise NotDone(
-                f"Attempt {attempt.number} has failed while {attempt.reason}. The outcome is unknown: "
-                f"{unsettled}. Clients may still be waiting; the replicators release them as soon as both "
-                f"clusters answer. {AGAIN}"
+                f"Attempt {attempt.number} failed while {attempt.reason}. The outcome is unknown: {unsettled}. "
+                "Clients may still be paused. The replicators will release them as soon as both clusters "
+                f"respond. {AGAIN}"
             )
         else:
             raise NotDone(
-                f"Attempt {attempt.number} was abandoned after {seconds:.2f} s while {attempt.reason}. "
-                f"The source serves as before. {AGAIN}"
+                f"Attempt {attempt.number} was abandoned after {seconds:.2f} s while {attempt.reason}. The "
+                f"source continues to serve clients. {AGAIN}"
             )
 
     def _advance(self, attempt: Attempt, began: float) -> Attempt:
         left = began + PAUSE_SECONDS_MAX - monotonic()
         if left <= 0:
-            return attempt.failed(attempt.reason or f"{PAUSE_SECONDS_MAX} s have passed")
+            return attempt.failed(attempt.reason or f"timed out after {PAUSE_SECONDS_MAX} s")
         try:
             after = attempt.after(self._answer(attempt, left))
         except (*_FAILURES, NotDone) as error:
@@ -308,10 +324,11 @@ class Cutover:
         if step is Step.FENCE:
             if urls := self._entrances.still_open(min(seconds, _CLOSING_SECONDS)):
                 raise NotDone(
-                    f"clients of {', '.join(urls)} bypass the standby; put it in front of etcd there"
+                    f"clients connecting to {', '.join(urls)} bypass the standby; put the standby in front of "
+                    "etcd at those addresses"
                 )
             if refusal := self._fence.send(attempt.number, seconds):
-                raise NotDone(f"the source refuses: {refusal}")
+                raise NotDone(f"the source rejected the request: {refusal}")
         if step in (Step.FENCE, Step.VERIFY):
             return self._fence.state(seconds)
         if step is Step.RECONCILE:
@@ -319,44 +336,51 @@ class Cutover:
             if mirror.has_other_users(
                 self._source, self._member.ask(StandbyQuery(), seconds), seconds
             ):
-                raise NotDone("users or roles have just changed")
+                raise NotDone("users or roles were modified during the cutover")
         return self._member.ask(StandbyQuery(), seconds)
 
-    # --- after the decision ---------------------------------------------------------------------------
+    # --- after the cutover is committed ---------------------------------------------------------------
 
     def _finish(self) -> None:
         revision, unsettled = self._status.record.revision, ""
-        rest = "Make sure that its source is a standby, or stopped for good."
+        rest = "Make sure that the source is now either a standby or permanently stopped."
         try:
             if not self._fence.is_zetcd():
-                rest = "Now stop etcd on every machine, for good."
+                rest = "Now stop etcd permanently on every machine."
             elif not (unsettled := self._settle(0)):
-                rest = "The source is its standby."
+                rest = "The source is now its standby."
             self._refuse_two_primaries()
             self._prove_again(revision)
         except _FAILURES as error:
-            self._step(7, "Prove", f"not possible any more: {_text(error)}")
+            self._step(7, "Prove", f"the stores can no longer be compared: {_text(error)}")
         if unsettled:
             raise NotDone(
-                f"This cluster serves, but the source is not a standby yet: {unsettled}. {AGAIN}"
+                f"This cluster is serving clients, but the source has not become a standby yet: {unsettled}. {AGAIN}"
             )
         self._say(f"Done. This cluster is the primary. {rest}")
 
     def _refuse_two_primaries(self) -> None:
-        """Refuse two primaries. Comparing the stores at the cutover's revision would miss the source's later writes."""
+        """Raise `NotDone` if the source may still be acting as a primary.
+
+        Comparing the stores at the cutover revision would not detect later writes to the source.
+        """
         try:
             state = self._fence.state()
         except SourceError:
             return
         if not state.has_stopped_at(self._status.record.revision):
             raise NotDone(
-                "This cluster serves, but so may its source: its fence was lifted after revision "
-                f"{self._status.record.revision}, and it is at revision {state.revision}. "
-                "Stop the source now, and keep its data: this cluster lacks its later writes."
+                "This cluster is serving clients, but the source may be too. The source's fence was lifted "
+                f"after revision {self._status.record.revision}, and the source is now at revision "
+                f"{state.revision}. Stop the source immediately and keep its data, because its later writes are "
+                "missing from this cluster."
             )
 
     def _compare_again(self, revision: int) -> proof.Comparison:
-        """Reconnect if necessary, because a source that has just become a standby closes its connections."""
+        """Compare the stores again, reconnecting if necessary.
+
+        The source closes its connections when it becomes a standby.
+        """
         for _ in range(_PROOF_RETRIES):
             try:
                 return proof.compare(self._source, self._fence, self._member, revision)
@@ -370,15 +394,15 @@ class Cutover:
         found = self._compare_again(revision)
         if found.difference:
             raise NotDone(
-                f"This cluster serves, but differs from its source at revision {revision}: {found.difference}. "
-                "Keep the source's data, and take a snapshot of both."
+                "This cluster is serving clients, but its data differs from the source's at revision "
+                f"{revision}: {found.difference}. Keep the source's data and take a snapshot of both clusters."
             )
-        self._step(7, "Prove", f"{found.equal_keys:,} keys are equal at revision {revision}")
+        self._step(7, "Prove", f"{found.equal_keys:,} keys match at revision {revision}")
 
 
 #: The progress message for each step.
 _SHOWN: Final = {
-    Step.FENCE: (3, "Hold", "clients wait at all members, in attempt {0.number}"),
-    Step.DRAIN: (4, "Fence", "the source's last revision is {0.last}"),
-    Step.PROMOTE: (5, "Drain", "the standby has that revision, the leases and the users"),
+    Step.FENCE: (3, "Hold", "clients are paused on all members for attempt {0.number}"),
+    Step.DRAIN: (4, "Fence", "the source's final revision is {0.last}"),
+    Step.PROMOTE: (5, "Drain", "the standby has caught up, including leases and users"),
 }

@@ -1,14 +1,16 @@
-"""Decides whether two clusters conflict, and whether one of them must stop. It does no I/O.
+"""Detects conflicts between two clusters and decides whether one must step down. Performs no I/O.
 
-A forced promotion alone stops neither cluster, because it may be a rehearsal. If its source is lost, the promoted
-cluster also commits a *claim*: it raises its attempt number to its new revision, a billion above any that a cutover has
-used. The claim is the proof that it has replaced its source, which is then held and demoted as in a cutover.
+A forced promotion does not by itself stop either cluster, since it may only be a drill. If the source has been lost,
+the promoted cluster also commits a *claim* by raising its attempt number to its new revision, which is a billion higher
+than any number used by a cutover. The claim proves that the promoted cluster has replaced the source. The source is
+then paused and demoted, just as in a cutover.
 
 Invariants
-    - Only the cluster that a claim names is stopped, and only while it lacks the claimant's new history.
-    - Two clusters never stop each other.
+    - A promoted cluster can stop only the cluster identified in its claim, and only if that cluster does not already
+      have the promoted cluster's new history.
+    - It is impossible for both clusters to stop each other.
 
-``tests/search/disaster.py`` tries every order of these steps.
+``tests/search/disaster.py`` explores every possible ordering of these steps.
 """
 
 from __future__ import annotations
@@ -21,38 +23,39 @@ from zetcd.messages.standby import Conflict, Phase, StandbyRecord, SwitchAction,
 
 
 class Side(NamedTuple):
-    """The state of one of the two clusters, from a linearizable read."""
+    """The state of one cluster in a standby pair, obtained with a linearizable read."""
 
     cluster_id: int
     record: StandbyRecord
     revision: Revision
-    #: False for a cluster that does not report its record, such as an etcd. It is never stopped.
+    #: False if the cluster does not report a role record, as is the case with etcd. Such a cluster is never stopped.
     has_role: bool = True
 
     @property
     def takes_writes(self) -> bool:
-        """Whether the cluster is a primary that is not held."""
+        """Whether the cluster is a primary and is not paused for a cutover."""
         return not self.record.is_standby and self.record.phase is Phase.OPEN
 
 
 def claim(record: StandbyRecord) -> SwitchRequest:
-    """Return the request by which a cluster records, after its forced promotion, that it replaces its source."""
+    """Build the request that marks a force-promoted cluster as having replaced its source."""
     return SwitchRequest(SwitchAction.RESUME, _raised_revision(record), record.peer)
 
 
 def has_replaced(new: Side, old: Side) -> bool:
-    """Return whether ``new`` has a claim that applies to ``old``."""
+    """Return whether ``new`` has a valid claim to have replaced ``old``."""
     record = new.record
     has_claim = record.is_forced and record.attempt >= _raised_revision(record)
     if not (has_claim and old.has_role and record.peer == old.cluster_id):
         return False
-    # If both clusters were force-promoted and the claimant lacks the other's new history, an administrator must choose.
+    # If both clusters were force-promoted and ``new`` does not have the other cluster's latest history, an
+    # administrator has to choose between them.
     is_rival = old.record.is_forced and record.revision < _raised_revision(old.record)
     return old.revision < _raised_revision(record) and not is_rival
 
 
 def conflict_between(one: Side, other: Side) -> Conflict:
-    """Return the conflict that the verdicts of both clusters must report."""
+    """Return the type of conflict to report in both clusters' health verdicts."""
     if one.takes_writes and other.takes_writes:
         return Conflict.TWO_PRIMARIES
     is_replaced = has_replaced(one, other) or has_replaced(other, one)
@@ -60,7 +63,7 @@ def conflict_between(one: Side, other: Side) -> Conflict:
 
 
 def step_down(old: Side, new: Side) -> SwitchRequest | None:
-    """Return the next request that makes ``old`` a standby of ``new``, or None if no request may be sent."""
+    """Return the next request needed to demote ``old`` to a standby of ``new``, or None if none is allowed."""
     record = old.record
     if record.is_standby or not has_replaced(new, old):
         return None
@@ -72,9 +75,10 @@ def step_down(old: Side, new: Side) -> SwitchRequest | None:
 def own_step_down(
     own: Side, other: Side, *, is_verified: bool, is_protected: bool
 ) -> SwitchRequest | None:
-    """Return `step_down` for a replicator's own cluster, whose local socket asks for no credentials.
+    """Like `step_down`, but for the replicator's own cluster, whose local socket is unauthenticated.
 
-    A claim from a cluster that no certificate has verified is obeyed only if any client could stop this cluster anyway.
+    If the other cluster's identity has not been verified with a certificate, its claim is honored only when any client
+    could stop this cluster anyway.
     """
     return step_down(own, other) if is_verified or not is_protected else None
 

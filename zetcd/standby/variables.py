@@ -1,4 +1,4 @@
-"""Translates between the options of a source and the variables in ``standby.env``."""
+"""Converts source connection options to and from the environment variables in ``standby.env``."""
 
 from __future__ import annotations
 
@@ -8,7 +8,7 @@ from typing import Final
 
 from zetcd.standby.source import SourceOptions
 
-#: The file beside ``config.toml`` that the replicator's unit reads.
+#: The environment file for the replicator's systemd unit, stored next to ``config.toml``.
 FILE_NAME: Final = "standby.env"
 _PREFIX: Final = "ZETCD_STANDBY_"
 _ASSIGNMENT: Final = re.compile(
@@ -30,7 +30,7 @@ def of_options(options: SourceOptions) -> dict[str, str]:
 
 
 def read(directory: Path) -> dict[str, str]:
-    """Return the values in a directory's ``standby.env`` by flag name, or nothing if the file is missing."""
+    """Read ``standby.env`` into a dict keyed by flag name. The dict is empty if the file does not exist."""
     try:
         text = (directory / FILE_NAME).read_bytes().decode(errors="replace")
     except FileNotFoundError:

@@ -1,4 +1,4 @@
-"""Checks the reverse direction before an exchange of roles: whether the source could follow this cluster."""
+"""Checks, before two clusters swap roles, that the source will be able to replicate from this cluster."""
 
 from __future__ import annotations
 
@@ -12,20 +12,23 @@ from zetcd.messages.cluster import HealthRequest, HealthResponse
 from zetcd.messages.request_text import printable
 from zetcd.standby.source import Source
 
-#: The time that a replicator needs to retry and for its report to appear in the verdict.
+#: How long to wait for a replicator to retry and for its report to show up in the verdict.
 _PATIENCE_SECONDS: Final = 4.0
 UNSEEN: Final = (
-    "No replicator of 0.5.0 or later reports beside the source, so the reverse direction was not checked. "
-    "Without a replicator, the source will not follow this cluster."
+    "Reverse replication was not checked, because no replicator running 0.5.0 or later was detected on the "
+    "source. Without a replicator, the source will not replicate from this cluster."
 )
 _CAUSES: Final[dict[str, str]] = {
     Obstacle.UNREACHABLE: "cannot connect to this cluster",
-    Obstacle.DENIED: "is refused by this cluster",
+    Obstacle.DENIED: "is denied access to this cluster",
 }
 
 
 def replicators_at(source: Source, cluster_id: int) -> Sequence[Replicator]:
-    """Return the results of the source's replicators probing their ``--from`` URLs; raises `SourceError`."""
+    """Fetch each source replicator's report on whether it can reach its ``--from`` URLs.
+
+    May raise `SourceError`.
+    """
     end = monotonic() + _PATIENCE_SECONDS
     while True:
         found = from_json(source.call_zetcd(HealthRequest(), HealthResponse)[1].verdict).replicators
@@ -35,16 +38,16 @@ def replicators_at(source: Source, cluster_id: int) -> Sequence[Replicator]:
 
 
 def problem_of(replicators: Sequence[Replicator], cluster_id: int) -> str:
-    """Return why none of the source's replicators could follow the cluster with this id; empty if one can."""
+    """Explain why no source replicator can reach the given cluster, or return an empty string if one can."""
     if not replicators or any(each.reaches == f"{cluster_id:x}" for each in replicators):
         return ""
     causes = "; ".join(
-        f"the replicator beside {printable(each.member)} "
-        + _CAUSES.get(each.obstacle, f"reaches cluster {printable(each.reaches)} instead")
+        f"the replicator for {printable(each.member)} "
+        + _CAUSES.get(each.obstacle, f"connects to cluster {printable(each.reaches)} instead")
         for each in replicators
     )
     return (
-        f"The source could not follow this cluster afterwards: {causes}. "
-        "Read its log, and correct its URLs, certificate or password. "
-        "If the source is not meant to follow, stop its replicators."
+        f"The source would be unable to replicate from this cluster after the cutover: {causes}. Check the "
+        "replicator's log and correct its URLs, certificate or password. If you do not need reverse "
+        "replication, stop the source's replicators."
     )

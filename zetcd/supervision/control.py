@@ -19,7 +19,7 @@ from zetcd.supervision.node_status import (
     NodeStatus,
 )
 
-#: Maximum size of a request. A larger one closes the connection.
+#: The maximum request size. The connection is closed if a request exceeds it.
 _REQUEST_BYTES_MAX = 4_096
 _CENTURY_SECONDS = 100 * 365 * 86_400
 
@@ -27,7 +27,7 @@ _CENTURY_SECONDS = 100 * 365 * 86_400
 def _postdate_access(path: Path) -> None:
     """Prevent `connect` from updating a socket's access time, which would block on a stalled disk.
 
-    With ``relatime``, the default mount option, the kernel does not update an access time that lies in the future.
+    With the default ``relatime`` mount option, the kernel does not update an access time that is in the future.
     """
     now = time.time()
     with contextlib.suppress(OSError, OverflowError):
@@ -35,7 +35,7 @@ def _postdate_access(path: Path) -> None:
 
 
 class ControlServer:
-    """A REP socket in the runtime directory, which only the node's user can enter."""
+    """Serves a REP socket in the runtime directory, which is accessible only to the user running the node."""
 
     def __init__(
         self,
@@ -51,8 +51,8 @@ class ControlServer:
         self._socket.bind(f"ipc://{runtime_dir}/{CONTROL_NAME}")
         _postdate_access(runtime_dir / CONTROL_NAME)
         if not (runtime_dir / SUPERVISOR_NAME).exists():
-            # `zetcd status` recognises a member by finding both socket names. Bind the second name too if the
-            # supervisor's inbox is in another directory.
+            # `zetcd status` identifies a member by looking for both socket names in one directory, so bind the second
+            # name as well if the supervisor's inbox is located elsewhere.
             self._socket.bind(f"ipc://{runtime_dir}/{SUPERVISOR_NAME}")
 
     @property
@@ -61,7 +61,7 @@ class ControlServer:
         return self._socket
 
     def serve(self) -> None:
-        """Answer all pending requests."""
+        """Respond to all pending requests."""
         while True:
             try:
                 question = self._socket.recv_multipart(zmq.NOBLOCK)
@@ -73,7 +73,7 @@ class ControlServer:
         try:
             request = msgspec.json.decode(b"".join(question), type=ControlRequest)
         except msgspec.DecodeError as error:
-            return ControlError(f"not a request: {error}")
+            return ControlError(f"invalid request: {error}")
         if request.command != "status":
             return ControlError(f"unknown command {request.command!r}, use: status")
         return self._status(request)

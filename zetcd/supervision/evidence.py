@@ -13,25 +13,26 @@ from zetcd.messages.health import ArchiveCondition, ReplicatorReport, StandbyCon
 from zetcd.messages.standby import Counterpart
 from zetcd.messages.state import GatewayActorState
 
-#: How long a gateway must be down before it is reported. A restart takes less time.
+#: How long a gateway must be down before it is reported. This is longer than a normal restart.
 _DOWN_SECONDS: Final = 5.0
-#: How long an archiver may be silent before it is reported. It polls every second, and restarts within this time.
+#: How long an archiver can go without polling before it is reported as down. It normally polls every second, and this
+#: leaves enough time for a restart.
 _SILENT_SECONDS: Final = 20.0
-#: How long a change may remain unarchived beyond the ``--every`` interval before it is reported.
+#: How far archiving can fall behind the ``--every`` interval before it is reported as late.
 _LATE_SECONDS: Final = 20.0
-#: The archiving interval that is assumed for ``--once``, which may be run daily.
+#: The archiving interval to assume with ``--once``, which might only be run once a day.
 _ONCE_SECONDS: Final = 26 * 3600.0
-#: The archiving interval that is assumed for an archiver of an earlier version.
+#: The archiving interval to assume if the archiver is running an older version.
 _UNKNOWN_SECONDS: Final = 300.0
-#: How long a replicator may be silent before it counts as down. It reports twice a second, and restarts within this
-#: time.
+#: How long a replicator can go without reporting before it is considered down. It normally reports twice a second, and
+#: this leaves enough time for a restart.
 _REPLICATOR_SECONDS: Final = 10.0
-#: A longer gap between two checks means that the supervisor itself was not running.
+#: If two checks are further apart than this, the supervisor itself must have been stalled.
 _PAUSE_SECONDS: Final = 5.0
 
 
 class GatewayFailures:
-    """Collects the write failures that gateways report, and adds one for each gateway that is down."""
+    """Collects write failures from the gateways, treating a gateway that is down as a failure too."""
 
     def __init__(self) -> None:
         self._served_at: dict[str, float] = {}
@@ -39,7 +40,7 @@ class GatewayFailures:
     def of(
         self, gateways: Mapping[str, GatewayActorState | None], now: float
     ) -> tuple[WriteFailure, ...]:
-        """Return the gateways' write failures. The state of a gateway that is not ready is passed as None."""
+        """Return the gateways' write failures. Pass None as the state of any gateway that is not ready."""
         found = []
         for name, state in gateways.items():
             if state is not None:
@@ -55,9 +56,9 @@ class ArchiverWatch:
     """Tracks whether the member's archiver is running and keeping up."""
 
     def __init__(self, summary: Callable[[], Summary | None]) -> None:
-        """``summary`` reads the archiver's summary file from the log's directory."""
+        """``summary`` is a function that reads the archiver's summary file from the WAL directory."""
         self._summary = summary
-        #: The archiver's ``--every``; None if it has not polled this supervisor.
+        #: The archiver's ``--every`` interval, or None if the archiver has not polled this supervisor yet.
         self._every: float | None = None
         self._heard_at = self._checked_at = float("-inf")
 
@@ -66,7 +67,7 @@ class ArchiverWatch:
         self._every, self._heard_at = every_seconds, now
 
     def condition(self, lag_seconds: float | None, now: float) -> ArchiveCondition | None:
-        """Return the archive's condition.
+        """Return the current health of the archive.
 
         ``lag_seconds`` is how far the archive lags behind the log, or None if there is no archive.
         """
@@ -90,7 +91,7 @@ class ArchiverWatch:
 
 
 class ReplicatorWatch:
-    """Tracks whether the member's replicator is running, and keeps its last report."""
+    """Tracks whether the member's replicator is running and stores its latest report."""
 
     def __init__(self) -> None:
         self._report = ReplicatorReport(obstacle=Obstacle.ABSENT.value)
@@ -109,7 +110,7 @@ class ReplicatorWatch:
         return next((each for each in (own, *told) if each and each.conflict), own)
 
     def condition(self, phase: str, now: float) -> StandbyCondition | None:
-        """Return the standby's condition.
+        """Return the current health of the standby.
 
         ``phase`` comes from the store, and is empty if this cluster is not a standby.
         """

@@ -1,4 +1,4 @@
-"""Summarizes the node's health for the raft actor, and derives the verdict from that actor's view of the cluster."""
+"""Reports node health to the raft actor and computes the verdict from the raft actor's cluster view."""
 
 from __future__ import annotations
 
@@ -37,7 +37,8 @@ from zetcd.supervision.service import service_of
 from zetcd.telemetry.metrics import sample
 
 _FSYNC_SECONDS: Final = 60.0
-#: Minimum number of samples. One slow fdatasync on an idle member does not mean that the disk is slow.
+#: The minimum number of fdatasync samples needed to assess the disk. A single slow call on an idle member does not mean
+#: that the disk is slow.
 _FSYNCS_MIN: Final = 10
 _RESTARTS_SECONDS: Final = 900.0
 #: The maximum age of a cluster view. The raft actor sends one twice a second, but at most once per tick.
@@ -45,7 +46,7 @@ _VIEW_SECONDS_MAX: Final = 3.0
 
 
 class NodeHealth:
-    """The supervisor's health state for its node and the cluster."""
+    """Tracks node and cluster health on behalf of the supervisor."""
 
     def __init__(self, config: Config, *, notifies: bool = False) -> None:
         self._name = printable(config.name)
@@ -85,15 +86,15 @@ class NodeHealth:
         *,
         traffic: tuple[bool, bytes] = (False, b""),
     ) -> NodeCondition | None:
-        """Record the raft actor's cluster view. Return the node's condition if that actor needs an update.
+        """Store the raft actor's cluster view, and return the node's condition if the actor's copy is outdated.
 
         Args:
             view: the view that was just received.
-            states: the newest states of all actors.
-            restarts: each actor's restarts since the node started.
-            now: monotonic seconds.
-            details: whether this member wants the others' details, paired with its own details.
-            traffic: the corresponding pair for the traffic that ``top`` shows.
+            states: the latest state of each actor.
+            restarts: the number of times each actor has restarted since the node started.
+            now: the monotonic time, in seconds.
+            details: a tuple of (whether to request details from other members, this member's own details).
+            traffic: like ``details``, but for the traffic statistics shown by ``top``.
         """
         apply, snapshot = states.apply or ApplyActorState(), states.snapshot or SnapshotActorState()
         lag = states.wal.archive.lag_seconds if states.wal and states.wal.archive else None
@@ -123,20 +124,20 @@ class NodeHealth:
         return None if condition == view.own.condition else condition
 
     def disarms(self, now: float) -> tuple[AlarmRequest, ...]:
-        """Return any due requests to disarm the NOSPACE alarm. Call this after each call of `viewed`."""
+        """Return any requests that are due for disarming NOSPACE alarms. Call this after each call to `viewed`."""
         if self._disarm is None or self._view is None:
             return ()
         due = self._disarm.due(roster_of(self._view[0]), now)
         return tuple(AlarmRequest(AlarmAction.DEACTIVATE, e.member_id, e.alarm) for e in due)
 
     def verdict(self, now: float, wall_seconds: float) -> Verdict:
-        """Return this member's verdict on its cluster."""
+        """Return this member's assessment of cluster health."""
         if self._view is None:
             return unknown(f"{self._name} is starting.")
         view, at = self._view
         if now - at > self._view_seconds_max:
             return unknown(
-                f"The raft process of {self._name} has been silent for {now - at:.0f} s."
+                f"The raft process on {self._name} has been unresponsive for {now - at:.0f} s."
             )
         return assess(view, wall_seconds)
 

@@ -1,14 +1,15 @@
 """Determines this node's identity before any actor starts.
 
 - If there is a log on disk, the identity comes from the log, even if the configuration has changed.
-- Otherwise, with ``join`` or ``initial-cluster-state`` "existing", it comes from the running cluster's members.
-- With "new", it comes from a running cluster if one lists this node within ``founding-wait``, or else from the
-  configuration.
+- If there is no log and either ``join`` is set or ``initial-cluster-state`` is "existing", the identity is fetched from
+  the running cluster.
+- If ``initial-cluster-state`` is "new", the node waits up to ``founding-wait`` for a running cluster that lists it as a
+  member. If there is none, the identity is derived from the configuration.
 
-As in etcd, the ``initial-…`` settings apply only to the first start. With ``"new"``, a warning is logged if they
-describe a different member than the log does, because the data directory may be in the wrong place.
+As in etcd, the ``initial-…`` settings only take effect on the first start. If the state is ``"new"`` and these settings
+do not match the identity in the log, a warning is logged, since the node may be using the wrong data directory.
 
-A process with ZeroMQ threads must never fork, so a child process queries the other members.
+The other members are queried from a child process, because it is unsafe to fork once ZeroMQ has started its threads.
 """
 
 from __future__ import annotations
@@ -45,28 +46,28 @@ from zetcd.runtime.peers.times import PeerTimes
 from zetcd.runtime.peers.tunnel import carry_in_thread
 from zetcd.runtime.processes.process import die_with_parent
 
-#: Decodes the child's result: either the identity, or an error's number and detail.
+#: Decodes the child process's result, which is either an identity or an error number and detail message.
 _DECODER: Final = decoder_of(tuple[Found, int, str])
 _READ_BYTES: Final = 65_536
 #: How long the node waits at startup for host names to resolve, as in etcd.
 _LOOKUP_SECONDS: Final = 30.0
-#: The interval between attempts to resolve them.
+#: The interval between host name lookup attempts.
 _LOOKUP_INTERVAL_SECONDS: Final = 1.0
 
 Ask = Callable[[Config], Found]
 
 
 def identified(config: Config, stop: int, ask: Ask | None = None) -> Config | None:
-    """Return ``config`` completed with this node's identity; None if the node was told to stop.
+    """Return ``config`` with the node's identity filled in, or None if shutdown was requested.
 
     Args:
         config: the node's configuration.
-        stop: descriptor that becomes readable when the node is to stop.
-        ask: asks the members of the running cluster.
+        stop: a file descriptor that becomes readable when shutdown is requested.
+        ask: a function that queries the members of the running cluster.
 
     Raises:
-        CannotJoin: no running cluster accepts this node.
-        WalCorruption: a later release has written the log.
+        CannotJoin: no running cluster accepted this node.
+        WalCorruption: the log was written by a newer release.
     """
     if _is_too_late_to_found(config):
         config = replace(config, initial_cluster_state="existing")
@@ -107,9 +108,9 @@ def _is_too_late_to_found(config: Config) -> bool:
 
 
 def _first_start(config: Config, stop: int) -> Config | None:
-    """Complete ``config`` for a founding member that has no log, and may have lost it.
+    """Fill in the identity of an initial member that has no log, possibly because the log was lost.
 
-    Return None if the node was told to stop.
+    Return None if shutdown was requested.
     """
     if not config.raft.founding_wait:
         return config
@@ -120,14 +121,15 @@ def _first_start(config: Config, stop: int) -> Config | None:
 
 
 def _founder(config: Config, stop: int) -> Config | None:
-    """Complete ``config`` for a founding member, using the identity in its log if there is one.
+    """Fill in the identity of an initial member, taking it from the log if there is one.
 
-    Return None if the node was told to stop.
+    Return None if shutdown was requested.
     """
     try:
         identity = log_identity(Path(config.wal_dir))
     except WalCorruption:
-        # The first segment may be damaged or merely unfinished. That is determined when the log is opened.
+        # The first segment may be corrupt or just incomplete. Leave it to the code that opens the log to tell the
+        # difference.
         return config
     configured = MemberIdentity(config.cluster_id(), config.member_id())
     if identity is None:
@@ -146,7 +148,7 @@ def _founder(config: Config, stop: int) -> Config | None:
 
 
 def _has_own_urls(config: Config, stop: int) -> bool:
-    """Check that ``initial-cluster`` lists this node's advertised URLs; return False if the node must stop.
+    """Check that ``initial-cluster`` lists this node's advertised URLs. Return False on shutdown.
 
     Raises:
         ConfigError: the URLs resolve to different endpoints.
@@ -158,9 +160,11 @@ def _has_own_urls(config: Config, stop: int) -> bool:
     try:
         return _ask_in_child(lambda: _compared(config, own), stop) is not None
     except ConfigError as error:
-        # Reconstruct the error's details, because the child process sent only its text.
+        # The child process only sends the error message, so rebuild the structured error here.
         where = f"{config.name}={','.join(own)}"
-        problem = Problem("initial-cluster", where, error.detail, "make both the same")
+        problem = Problem(
+            "initial-cluster", where, error.detail, "use the same address in both settings"
+        )
         raise ConfigError(problems=[problem]) from error
 
 
@@ -177,9 +181,9 @@ def _compared(config: Config, own: tuple[str, ...]) -> Found:
         unknown = [each for each in names_in((*own, *advertised)) if each not in names.known]
         if not unknown:
             shown = ", ".join(advertised)
-            raise ConfigError(f"is another address than initial-advertise-peer-urls ({shown})")
+            raise ConfigError(f"does not match initial-advertise-peer-urls ({shown})")
         if time.monotonic() >= until:
-            raise ConfigError(f"no name server knows {', '.join(unknown)}")
+            raise ConfigError(f"cannot resolve {', '.join(unknown)}")
         for name in unknown:
             names.start(name)
         select.select([names], [], [], _LOOKUP_INTERVAL_SECONDS)
@@ -190,10 +194,10 @@ def _compared(config: Config, own: tuple[str, ...]) -> Found:
 
 
 def log_identity(directory: Path) -> MemberIdentity | None:
-    """Return the identity of the log in ``directory``; None if there is no log.
+    """Return the member identity stored in the log in ``directory``, or None if there is no log.
 
     Raises:
-        WalCorruption: no segment has a readable identity.
+        WalCorruption: the identity could not be read from any segment.
     """
     if not directory.is_dir():
         return None
@@ -209,7 +213,9 @@ def log_identity(directory: Path) -> MemberIdentity | None:
             header = decode_segment_header(file.pread(SEGMENT_HEADER_BYTES, 0), name)
             return MemberIdentity(header.cluster_id, header.member_id)
     if names:
-        raise WalCorruption(f"no segment in {directory} has a header of a known format version")
+        raise WalCorruption(
+            f"none of the segments in {directory} has a header in a recognized format version"
+        )
     return None
 
 
@@ -234,9 +240,9 @@ def _find_own_cluster(config: Config) -> Found | None:
 def _founding_seconds(config: Config) -> float:
     """Return how long a founding member waits for a running cluster to respond.
 
-    This is ``founding-wait``, plus the time that other members need to connect.
+    The timeout is ``founding-wait`` plus extra time for the other members to connect.
 
-    On loopback, the extra time matters only with TLS, and only to a founder that has no other member to query.
+    On loopback addresses, the extra time is only added if TLS is enabled and there are no other members to query.
     """
     addresses = [parse_url(url, PEER_SCHEMES) for url in config.initial_advertise_peer_urls]
     is_local = all(each.is_loopback for each in addresses)
@@ -252,7 +258,10 @@ def _joining(config: Config) -> Joining:
 
 
 def _ask_in_child(ask: Callable[[], Found], stop: int) -> Found | None:
-    """Query the members from a child process, where ZeroMQ threads are safe. Return None if told to stop."""
+    """Query the members from a child process, where ZeroMQ can safely start threads.
+
+    Return None if shutdown was requested.
+    """
     reader, writer = os.pipe2(os.O_CLOEXEC)
     parent = os.getpid()
     pid = os.fork()
@@ -272,7 +281,7 @@ def _ask_in_child(ask: Callable[[], Found], stop: int) -> Found | None:
     if is_stopped:
         return None
     if not content:
-        raise CannotJoin("the process that asks the other members has died")
+        raise CannotJoin("the child process querying the other members exited unexpectedly")
     found, number, detail = _DECODER.decode(content)
     if number:
         raise error_of(number, detail)
@@ -288,7 +297,7 @@ def _read_all(reader: int) -> bytes:
 
 
 def _answer(ask: Callable[[], Found], writer: int) -> NoReturn:
-    """Write the answer to the pipe, and exit without returning into the parent's code."""
+    """Write the result to the pipe and exit, so that the child never runs the parent's code."""
     try:
         try:
             answer = (ask(), 0, "")

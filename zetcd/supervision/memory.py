@@ -1,4 +1,4 @@
-"""Persists two inputs of the health verdict: whether the cluster is archived, and its certificates' CAs."""
+"""Persists the archiving status and the certificate CA state that the health verdict depends on."""
 
 from __future__ import annotations
 
@@ -14,14 +14,14 @@ from zetcd.messages.health import ArchiveRecord, NodeCondition
 from zetcd.messages.state import CertificateFile, Chain, WalActorState
 from zetcd.runtime.files.remembered import Remembered
 
-#: How long the cluster must be without an archiver before that is reported. Restarting a member takes less time.
+#: How long the cluster can go without an archiver before a problem is reported. This is longer than a member restart.
 _UNARCHIVED_SECONDS: Final = 20.0
-#: The progress of the archive is written at most this often.
+#: The minimum interval between writes of the archive's progress to disk.
 _PROGRESS_SECONDS: Final = 10.0
 
 
 class ClusterArchive:
-    """Tracks whether the cluster is meant to be archived, and for how long no member has had an archiver."""
+    """Tracks whether archiving is expected for the cluster, and how long it has been without an archiver."""
 
     def __init__(self, wal_dir: Path) -> None:
         """Start loading the member's saved state."""
@@ -32,7 +32,7 @@ class ClusterArchive:
         self._is_ended = False
 
     def end(self) -> None:
-        """Record that an administrator has ended archiving."""
+        """Record that an administrator has turned off archiving."""
         self._is_ended = True
 
     def observe(
@@ -42,7 +42,10 @@ class ClusterArchive:
         now: float,
         wall_seconds: float,
     ) -> None:
-        """Record the state of the wal actor (None until it has reported), and the reports of the other members."""
+        """Update the archiving status from the wal actor's state and the other members' reports.
+
+        ``wal`` is None until the wal actor has sent its first report.
+        """
         before, stored = self.memory.value, self.memory.stored
         if before is None or stored is None or wal is None:
             return
@@ -68,12 +71,12 @@ class ClusterArchive:
 
 
 class _Authorities(msgspec.Struct, frozen=True):
-    #: The certificates, named by their use, that have been seen to chain to their ``trusted-ca-file``.
+    #: The labels of the certificates that have previously chained to a CA in their ``trusted-ca-file``.
     anchored: frozenset[str] = frozenset()
 
 
 class AuthorityWatch:
-    """Compares each certificate in use with the last one that was accepted.
+    """Detects CA changes by comparing each active certificate with the last accepted one.
 
     After a restart, any CA in ``trusted-ca-file`` is accepted, because the member may have been down throughout a
     planned CA rotation.
@@ -86,7 +89,7 @@ class AuthorityWatch:
         self._changed: set[str] = set()
 
     def changed(self, files: Iterable[CertificateFile], now: float) -> tuple[str, ...]:
-        """Return the certificates that no longer chain to their CA, named by use (such as ``client cert-file``)."""
+        """Return the label (such as ``client cert-file``) of each certificate that no longer chains to its CA."""
         if self.memory.value is None:
             return ()
         anchored = self.memory.value.anchored
@@ -106,7 +109,7 @@ class AuthorityWatch:
 
 
 def _chains(files: Iterable[CertificateFile]) -> dict[str, Chain]:
-    """Return each certificate's chain by use, omitting any that only some gateways have reloaded so far."""
+    """Return the chain for each certificate label, skipping certificates that are still being reloaded."""
     found: dict[str, set[Chain]] = {}
     for each in files:
         if each.chain is not None:

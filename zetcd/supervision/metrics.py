@@ -1,4 +1,4 @@
-"""The supervisor's own samples for /metrics: process metrics and the node's limits."""
+"""Produces the supervisor's own samples for /metrics, including process usage and node limits."""
 
 from __future__ import annotations
 
@@ -17,7 +17,7 @@ from zetcd.telemetry.metrics import sample
 def node_metrics(
     config: Config, actors: Iterable[ActorStatus], uptime_seconds: float
 ) -> tuple[Figure, ...]:
-    """Return the metrics of a node whose processes are ``actors``."""
+    """Return node-wide and per-process metrics for the processes in ``actors``."""
     actors = tuple(actors)
     fds, _ = resource.getrlimit(resource.RLIMIT_NOFILE)
     used = sum(each.fds for each in actors)
@@ -37,7 +37,7 @@ def node_metrics(
 
 
 def archive_metrics(status: NodeStatus) -> tuple[Figure, ...]:
-    """Return the metrics of the node's archive, if it has one."""
+    """Return the node's archive metrics, if it has an archive."""
     found, cluster = status.archive, status.cluster_id
     if found is None:
         return ()

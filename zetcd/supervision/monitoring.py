@@ -1,4 +1,4 @@
-"""The part of the supervisor that maintains and serves the verdict, the console's overview and `top`."""
+"""Maintains and serves the health verdict, the console overview and `top` within the supervisor."""
 
 from __future__ import annotations
 
@@ -27,7 +27,7 @@ from zetcd.supervision.traffic import NodeTraffic
 
 
 class Supervised(NamedTuple):
-    """The supervisor's view of its member."""
+    """The parts of the supervisor's state that monitoring needs access to."""
 
     addresses: tuple[Address, ...]
     policy: RestartPolicy
@@ -38,7 +38,7 @@ class Supervised(NamedTuple):
 
 
 class Monitoring:
-    """Turns the actors' reports and the raft actor's cluster view into responses for users and probes."""
+    """Responds to user queries and health probes using actor reports and the raft actor's cluster view."""
 
     def __init__(
         self,
@@ -103,7 +103,7 @@ class Monitoring:
             self._send(SNAPSHOT, request)
 
     def _metrics(self, request_id: int) -> NodeFigures:
-        """Return everything for /metrics and /health/cluster."""
+        """Return the data needed to serve /metrics and /health/cluster."""
         status = self._member.status()
         assert status.verdict is not None
         own = node_metrics(self._config, status.actors, status.uptime_seconds)

@@ -1,8 +1,8 @@
-"""The structure of the status that a supervisor returns on its control socket.
+"""Defines the status messages exchanged over the supervisor's control socket.
 
-Requests and responses are JSON, sent over a REQ/REP pair on ``ipc://<runtime-dir>/control``. The response to
-``{"command": "status"}`` is a `NodeStatus`, and to an unknown request ``{"error": "..."}``. New versions may add
-fields, but never change or remove them.
+Requests and responses are sent as JSON over a REQ/REP pair on ``ipc://<runtime-dir>/control``.
+``{"command": "status"}`` returns a `NodeStatus`, and an unrecognized request returns ``{"error": "..."}``. Future
+versions may add fields but will never change or remove existing ones.
 """
 
 from __future__ import annotations
@@ -19,7 +19,8 @@ from zetcd.messages.state import ActorStates
 
 #: Name of the control socket in the runtime directory.
 CONTROL_NAME: Final = "control"
-#: The name of a second socket, which distinguishes a member from other programs with a socket named ``control``.
+#: The name of the supervisor's second socket. Its presence distinguishes a zetcd member from other programs that have a
+#: socket named ``control``.
 SUPERVISOR_NAME: Final = "supervisor-0"
 
 
@@ -27,9 +28,10 @@ class ControlRequest(msgspec.Struct, frozen=True):
     """A request to a supervisor."""
 
     command: str
-    #: The ``--every`` interval if the caller is an archiver, or 0 otherwise. It shows that an archiver is running.
+    #: The ``--every`` interval if the caller is an archiver, otherwise 0. This lets the supervisor know that an
+    #: archiver is running.
     archives_every: float = 0.0
-    #: The report of a standby's replicator.
+    #: A status report, if the caller is a standby's replicator.
     replicator: ReplicatorReport | None = None
     #: Set by ``zetcd backup end``.
     ends_archiving: bool = False
@@ -42,35 +44,35 @@ class ControlError(msgspec.Struct, frozen=True):
 
 
 class ActorStatus(msgspec.Struct, frozen=True):
-    """The status of one process of a node. Its metrics are 0 if the process is not running."""
+    """The status of one of a node's processes. All metrics are 0 if the process is not running."""
 
-    #: The actor's name, such as ``raft-0``; ``supervisor-0`` and ``spawner-0`` are listed too.
+    #: The actor's name, such as ``raft-0``. The supervisor and spawner appear as ``supervisor-0`` and ``spawner-0``.
     actor: str
     pid: int = 0
-    #: The actor's incarnation; 0 for the spawner, which exchanges no messages.
+    #: The actor's incarnation number. Always 0 for the spawner, which does not exchange messages.
     incarnation: int = 0
-    #: ``waiting`` (for its restart), ``starting``, ``running``, ``ready`` or ``killed``.
+    #: One of ``waiting`` (to be restarted), ``starting``, ``running``, ``ready`` or ``killed``.
     state: str = ""
-    #: Number of times that the actor was restarted.
+    #: The number of times the actor has been restarted.
     restarts: int = 0
     uptime_seconds: float = 0.0
-    #: CPU use over the last few seconds, as a percentage of one core.
+    #: CPU usage over the last few seconds, as a percentage of one core.
     cpu_percent: float = 0.0
     cpu_seconds: float = 0.0
     rss_bytes: int = 0
     fds: int = 0
     threads: int = 0
-    #: Human-readable facts. Programs read `NodeStatus.states` instead.
+    #: Human-readable status details. Programs should use `NodeStatus.states` instead.
     facts: dict[str, str] = {}
-    #: The process's share of the node's memory: shared pages count once in the sum over all processes.
+    #: This process's share of the node's memory usage. Summing it over all processes counts shared pages only once.
     memory_bytes: int = 0
 
 
 class NodeStatus(msgspec.Struct, frozen=True):
-    """One node and all its processes."""
+    """The status of a node and all of its processes."""
 
     name: str
-    #: The member id, in hexadecimal like all ids here.
+    #: The member id. All ids in this structure are hexadecimal.
     member_id: str
     cluster_id: str
     version: str
@@ -80,30 +82,31 @@ class NodeStatus(msgspec.Struct, frozen=True):
     uptime_seconds: float
     #: ``leader``, ``follower``, ``candidate``, ``pre-candidate``, ``learner``, or empty if unknown.
     role: str
-    #: Id of the leader; empty if none is known.
+    #: The leader's id, or an empty string if there is no known leader.
     leader: str
     term: int
     data_dir: str
     native_urls: tuple[str, ...] = ()
     peer_urls: tuple[str, ...] = ()
     actors: tuple[ActorStatus, ...] = ()
-    #: The state of the archive; None without continuous backup.
+    #: The archive status, or None if continuous backup is not in use.
     archive: Summary | None = None
-    #: The health verdict for the whole cluster, or None if the node runs a version before 0.3.0.
+    #: The cluster's health verdict, or None if the node is running a version older than 0.3.0.
     verdict: Verdict | None = None
-    #: The typed state of the actors. For versions before 0.5.0, `status_query` derives it from their ``facts``.
+    #: Structured state for each actor. For nodes older than 0.5.0, `status_query` derives this from the actors'
+    #: ``facts``.
     states: ActorStates = ActorStates()
-    #: The state of the member's repairs. It is empty if the node runs a version before 0.5.0.
+    #: The member's repair status. Empty if the node is running a version older than 0.5.0.
     repair: RepairCondition = RepairCondition()
 
     def fact(self, role: str, key: str) -> str:
-        """Return the value that the first actor of ``role`` (for example ``apply``) reports under ``key``."""
+        """Return the value of ``key`` reported by the first actor with the given ``role``, such as ``apply``."""
         for each in self.actors:
             if each.actor.rpartition("-")[0] == role and key in each.facts:
                 return each.facts[key]
         return ""
 
     def fact_sum(self, role: str, key: str) -> int:
-        """Return the sum of a number that every actor of ``role`` reports under ``key``."""
+        """Sum the numeric values of ``key`` across all actors with the given ``role``."""
         found = (e.facts.get(key, "") for e in self.actors if e.actor.rpartition("-")[0] == role)
         return sum(int(each) for each in found if each.isdecimal())

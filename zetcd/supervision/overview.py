@@ -1,7 +1,8 @@
-"""The supervisor's part of the ``overview`` call: it keeps an hour of chart data, and collects members' details.
+"""Serves the ``overview`` call by retaining an hour of chart data and collecting member details.
 
-Details travel in the health reports, and only on demand. A member that was asked for an overview sets ``wants_details``
-in its report for some seconds. Every member that sees this adds its own details to its reports.
+Member details are attached to health reports on demand. After receiving an overview request, a member sets
+``wants_details`` in its reports for several seconds. Any member that sees this flag includes its own details in the
+reports it sends.
 """
 
 from __future__ import annotations
@@ -23,10 +24,10 @@ from zetcd.messages.node import Figure, OverviewAnswer, OverviewQuery
 from zetcd.messages.state import ActorStates
 from zetcd.supervision.node_status import ActorStatus, NodeStatus
 
-#: How long details are collected after a request. The console polls every 5 s.
+#: How long to keep collecting member details after a request. The console polls every 5 s.
 _WANTED_SECONDS: Final = 12.0
 _DETAILS_SECONDS: Final = 5.0
-#: The maximum age of other members' reports, as long as the raft actor keeps sending its views.
+#: Other members' reports are ignored if the raft actor has not sent a cluster view for this long.
 _VIEW_SECONDS: Final = 3.0
 _DURATIONS: Final = {
     "zetcd_raft_tick_lateness_seconds": "raft",
@@ -45,12 +46,12 @@ _DETAILS_DECODER: Final = msgspec.json.Decoder(MemberDetails)
 
 
 class NodeOverview:
-    """The supervisor's state for overviews."""
+    """Holds the data that the supervisor needs to respond to overview requests."""
 
     def __init__(
         self, name: str, samples: Callable[[], Iterable[Figure]], status: Callable[[], NodeStatus]
     ) -> None:
-        """Start without chart data. ``status`` is called only while details are requested."""
+        """Start with empty charts. ``status`` is only called while member details are being requested."""
         self._samples = samples
         self._status = status
         self._timeline = Timeline()
@@ -65,8 +66,8 @@ class NodeOverview:
     def viewed(self, view: ClusterView, now: float, *, is_ready: bool) -> tuple[bool, bytes]:
         """Record the raft actor's view of the cluster.
 
-        Return a pair: whether this member wants the other members' details, and its own details if any member wants
-        them.
+        Return a tuple of (whether this member is requesting details from its peers, its own details if any member has
+        requested them).
         """
         self._view, self._viewed_at = view, now
         self._events.viewed(view, int(time.time()))
@@ -77,7 +78,7 @@ class NodeOverview:
         return now < self._asked_at + _WANTED_SECONDS, self._own_details(now) if is_wanted else b""
 
     def answer(self, query: OverviewQuery, verdict: Verdict, now: float) -> OverviewAnswer:
-        """Return the overview that a gateway has asked for."""
+        """Build the response to a gateway's overview query."""
         wall = int(time.time())
         overview = Overview(time=wall, verdict=verdict, needs_user=True)
         if not query.needs_user:
@@ -99,7 +100,7 @@ class NodeOverview:
         return OverviewAnswer(query.request_id, msgspec.json.encode(overview).decode())
 
     def _count(self) -> dict[str, Total]:
-        """Add up the actors' newest samples, and return the totals of the duration histograms."""
+        """Aggregate the actors' latest samples and return the totals for each duration histogram."""
         numbers: dict[str, int] = {}
         totals: dict[str, Total] = {}
         for each in self._samples():
@@ -178,9 +179,10 @@ def _archive(status: NodeStatus) -> Archive | None:
 
 
 def archive_id(summary: Summary) -> str:
-    """Return an id that distinguishes archives without revealing their location to every user."""
+    """Return an opaque archive id that can be shown to any user without revealing the archive's location."""
     if not summary.destination:
         return ""
-    # Include the start of a local archive, because the same path may be shared or a separate disk on each machine.
+    # The same local path could be shared storage or a separate disk on each machine, so include the archive's start
+    # time to tell them apart.
     start = 0 if "://" in summary.destination else summary.window_start
     return hashlib.sha256(f"{start} {summary.destination}".encode()).hexdigest()[:16]

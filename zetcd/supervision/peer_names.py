@@ -1,4 +1,4 @@
-"""Looks up the host names of peers for the raft actor, which must never wait for a name server."""
+"""Resolves peer host names on behalf of the raft actor, which must never block on DNS."""
 
 from __future__ import annotations
 
@@ -13,7 +13,7 @@ from zetcd.messages.node import NameFound, NamesWanted
 from zetcd.runtime.mailbox import Address
 from zetcd.telemetry import log as telemetry
 
-#: The number of names whose last error is remembered.
+#: The maximum number of host names for which the last lookup error is retained.
 _NAMES_MAX: Final = 256
 
 
@@ -38,7 +38,7 @@ class PeerNames:
             self._tell_found(answer)
 
     def _look_up(self, wanted: NamesWanted) -> None:
-        """Resolve host names for the raft actor. After that actor restarts, also send it the cached addresses."""
+        """Start resolving host names for the raft actor, and resend cached addresses in case it has restarted."""
         if len(self._name_errors) > _NAMES_MAX:
             self._name_errors.clear()
         for name in wanted.names:
@@ -48,7 +48,7 @@ class PeerNames:
 
     def _tell_found(self, answer: NameAnswer) -> None:
         if answer.error != self._name_errors.get(answer.name, ""):
-            # Log the error only once, although the lookup is repeated every second.
+            # The lookup is retried every second, so only log each error once.
             if answer.error:
                 self._log.warning(
                     "cannot look up the name of a peer", host=answer.name, error=answer.error

@@ -1,6 +1,7 @@
-"""Tracks the process of each actor, and its state.
+"""Tracks each actor's process and state.
 
-Invariant: an actor has at most one process; a new incarnation replaces one that was reported dead.
+Invariant: each actor has at most one process. A new incarnation is only started after the previous one has been
+reported dead.
 """
 
 from __future__ import annotations
@@ -33,25 +34,25 @@ _State = TypeVar("_State")
 
 @dataclass(slots=True)
 class ActorProcess:
-    """An actor's process, from the moment at which it is requested from the spawner."""
+    """An actor's process, tracked from the moment the spawner is asked to start it."""
 
     address: Address
     incarnation: int
     #: The start time, in monotonic seconds.
     started_at: float
-    #: The process id; 0 until the spawner has answered.
+    #: The process id, or 0 until the spawner responds.
     pid: int = 0
     #: Whether the process must be killed as soon as its pid is known.
     is_unwanted: bool = False
     sampler: ProcessSampler | None = None
     facts: tuple[tuple[str, str], ...] = _NO_FACTS
     state: ActorState | None = None
-    #: The samples for /metrics that the actor last reported.
+    #: The actor's most recently reported samples for /metrics.
     reported_samples: tuple[Figure, ...] = ()
 
 
 class ProcessTable:
-    """The processes of one node."""
+    """Tracks all processes that belong to a node."""
 
     def __init__(self, spawner_pid: int, now: float) -> None:
         self._began = now
@@ -62,8 +63,8 @@ class ProcessTable:
         self._by_address: dict[Address, ActorProcess] = {}
 
     def add(self, address: Address, incarnation: int, now: float) -> None:
-        """Record that a process was requested from the spawner."""
-        assert address not in self._by_address, f"{address} has a process already"
+        """Record that the spawner has been asked to start a process."""
+        assert address not in self._by_address, f"{address} already has a process"
         self._by_address[address] = ActorProcess(address, incarnation, now)
 
     def forked(self, incarnation: int, pid: int, now: float) -> ActorProcess:
@@ -90,7 +91,7 @@ class ProcessTable:
         return tuple(self._by_address.values())
 
     def activity(self, key: ActorKey) -> Activity | None:
-        """Return the kernel's view of an actor's thread, or None if the actor has no process."""
+        """Return the actor's thread activity as reported by the kernel, or None if it has no process."""
         process = self._by_address.get(Address(*key))
         return activity_of(process.pid) if process is not None and process.pid else None
 
@@ -103,7 +104,7 @@ class ProcessTable:
             process.reported_samples = report.figures
 
     def states(self) -> ActorStates:
-        """Return the newest state of each actor that has a process."""
+        """Return the latest state of each running actor."""
         return ActorStates(
             self._state(RaftActorState),
             self._state(WalActorState),
@@ -121,7 +122,7 @@ class ProcessTable:
         return tuple(each for process in self.all() for each in process.reported_samples)
 
     def sample(self, now: float) -> None:
-        """Read the CPU time of every process, so that percentages cover the last seconds."""
+        """Sample each process's CPU time so that usage percentages reflect the last few seconds."""
         for _, _, sampler in self._own:
             sampler.sample_cpu(now)
         for process in self._by_address.values():
@@ -131,7 +132,7 @@ class ProcessTable:
     def statuses(
         self, addresses: Iterable[Address], policy: RestartPolicy, *, incarnation: int, now: float
     ) -> tuple[ActorStatus, ...]:
-        """Return the status of every process; ``incarnation`` is the supervisor's."""
+        """Return the status of every process. ``incarnation`` is the supervisor's own incarnation number."""
         own = [
             ActorStatus(
                 actor=name,

@@ -1,7 +1,10 @@
-"""Tracks how much data this member could recover without a leader, so that the verdict can name the best survivor.
+"""Tracks how much data this member could recover without a leader.
 
-Usually the store has applied the whole log, so its applied index is used. Otherwise a separate low-priority process
-surveys the files, because a damaged store can crash its reader, and a long log would block the supervisor.
+The health verdict uses this to recommend the best member to rebuild the cluster from.
+
+Normally the entire log has been applied to the store, so the applied index is used. Otherwise, the files are scanned in
+a separate low-priority process, because reading a corrupt store can cause a crash and reading a long log would block
+the supervisor.
 """
 
 from __future__ import annotations
@@ -23,9 +26,9 @@ from zetcd.messages.recovery import Recoverable
 from zetcd.messages.state import ActorStates
 from zetcd.runtime.files.background import in_background
 
-#: How long the member must make no progress before its files are read. An election takes less time.
+#: How long the member must be stalled before its files are scanned. This is longer than an election.
 _SETTLE_SECONDS: Final = 5.0
-#: The interval between surveys of the files. Read errors may clear, and missing files may be restored.
+#: How often to rescan the files, since read errors can be transient and missing files can be restored.
 _REPEAT_SECONDS: Final = 300.0
 _DECODER: Final = msgspec.json.Decoder(Recoverable)
 
@@ -35,7 +38,8 @@ class RecoverableWatch:
 
     def __init__(self, config: Config) -> None:
         self._config = config
-        #: The member's progress; a survey is valid only while this stays the same.
+        #: The member's last log index, applied index and repair state. Scan results are discarded when any of these
+        #: changes.
         self._position: object = None
         self._due_at = 0.0
         self._survey: tuple[object, Future[Recoverable | None]] | None = None

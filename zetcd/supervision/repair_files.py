@@ -1,6 +1,6 @@
-"""The file operations of repairs. Each may wait for the disk, so `Repairs` runs them outside the supervisor's loop.
+"""File operations used in repairs. They can block, so `Repairs` runs them outside the supervisor's loop.
 
-Invariant: a file is deleted only after verifying that its content can be restored from elsewhere.
+Invariant: a file is never deleted without first verifying that its contents can be restored from another source.
 """
 
 from __future__ import annotations
@@ -28,15 +28,15 @@ from zetcd.runtime.files.log_scan import BatchFound, Gap, LogScan
 from zetcd.runtime.lmdb.places import Places, home_of
 from zetcd.telemetry import log as telemetry
 
-#: A file in the log's directory that records the number of other voters, in case the log and store are unreadable. The
-#: file is absent if there are no other voters. Version 0.4.0 leaves it empty.
+#: A file in the WAL directory that records the number of other voters, for use when the log and store are unreadable.
+#: It does not exist if there are no other voters, and is empty if it was written by version 0.4.0.
 OTHERS_NAME: Final = "other-voters"
 LEDGER_NAME: Final = "repairs.json"
 _BYTES_MAX: Final = 1 << 20
 
 
 class RepairFiles:
-    """The files of one member."""
+    """Performs repair operations on a member's files."""
 
     def __init__(self, config: Config, files: FileSystem) -> None:
         self._config = config
@@ -46,7 +46,7 @@ class RepairFiles:
         self._others_path = f"{config.wal_dir}/{OTHERS_NAME}"
         self._log = telemetry.get_logger()
 
-    # --- what is remembered ---------------------------------------------------------------------
+    # --- persistent state -----------------------------------------------------------------------
 
     def read_ledger(self) -> Ledger:
         """Return the repair ledger, or an empty ledger if its file is missing or damaged."""
@@ -56,7 +56,7 @@ class RepairFiles:
             return Ledger()
 
     def write_ledger(self, content: bytes) -> bool:
-        """Store the ledger, and return whether its file was missing before."""
+        """Save the ledger and return whether the file had to be created."""
         was_missing = self._read(self.ledger_path) is None
         return self._write(self.ledger_path, content) and was_missing
 
@@ -99,7 +99,7 @@ class RepairFiles:
             return False
         return True
 
-    # --- sources --------------------------------------------------------------------------------
+    # --- recovery sources -----------------------------------------------------------------------
 
     def lacks_checkpoint(self) -> bool:
         """Return whether the member has no checkpoint."""
@@ -122,24 +122,24 @@ class RepairFiles:
                     first = 0
                 elif type(event) is BatchFound:
                     header = event.batch.header
-                    # A batch that advances the last index without any entries comes from a snapshot.
+                    # If a batch advances the last index but contains no entries, it was written for a snapshot.
                     start = header.first_index or header.last_index + 1
                     first = start if not first or start > last + 1 else first
                     last = header.last_index
                     if 0 < last_index <= last:
-                        # The wal actor may still be writing the rest.
+                        # The wal actor may still be writing the rest of the log.
                         break
         except (WalCorruption, OSError):
             return False
         return last >= max(1, last_index) and (first == 1 or self._has_intact_checkpoint(first - 1))
 
-    # --- moves ----------------------------------------------------------------------------------
+    # --- moving damaged files -------------------------------------------------------------------
 
     def move(self, move: Move, now: float) -> bool:
-        """Move damaged files out of the way; return False if that must be tried again later.
+        """Move damaged files aside. Return False if the move needs to be retried later.
 
         Raises:
-            OSError: the disk refused to move the log.
+            OSError: the log could not be moved.
         """
         config, damage = self._config, move.found.damage
         parent = config.wal_dir if damage.part is Part.LOG else config.data_dir
@@ -155,7 +155,7 @@ class RepairFiles:
         return True
 
     def _move_checkpoint(self, name: CheckpointName, target: str) -> None:
-        """Verify a checkpoint again before moving it, because it may have been replaced or become readable."""
+        """Move a checkpoint aside if it is still damaged. It may have been replaced or become readable again."""
         is_replaced = cache(lambda: self._has_intact_checkpoint(name.index + 1))
         try:
             self._checkpoints.verify(name)
@@ -168,7 +168,8 @@ class RepairFiles:
         if not move.found.is_certain and not has_source():
             self._log.warning("a suspected store stays in use, because nothing could replace it")
             return True
-        # ``suspect_from`` is set only after a comparison with a majority, and those members can restore the data.
+        # ``suspect_from`` is only set after the store has been compared with a majority of members, so the data can be
+        # restored from them.
         may_delete = move.has_peer_source or move.found.damage.suspect_from is not None
         for name in self._suspected_checkpoints(move):
             self._take_out(self._checkpoints.directory, str(name), target, lambda: may_delete)
@@ -189,14 +190,15 @@ class RepairFiles:
         return names
 
     def _take_store_out(self, target: str, has_source: Callable[[], bool]) -> bool:
-        """Set the store's file aside, unless keeping it would leave too little disk space for the rebuild."""
+        """Move the store file aside, unless keeping it would not leave enough disk space for the rebuild."""
         config, places = self._config, Places.of(self._config)
         path = str(home_of(config) / TABLES_NAME)
         try:
             with closing(self._files.open(path, is_read_only=True)) as file:
-                # The rebuilt store needs the same amount of space, and so may its next checkpoint.
+                # The rebuilt store will need as much space as the old one, and its next checkpoint may need that much
+                # again.
                 has_room = self._files.room(config.data_dir) >= 2 * file.size()
-            if not has_room and self._delete(path, has_source, "the disk has too little room"):
+            if not has_room and self._delete(path, has_source, "not enough free disk space"):
                 return True
             if places is not None and places.is_in_memory() and places.is_tied():
                 places.save()
@@ -209,7 +211,7 @@ class RepairFiles:
     def _take_out(
         self, directory: str, name: str, target: str, has_source: Callable[[], bool]
     ) -> bool:
-        """Move a file into ``target``, and return whether it has left its original place.
+        """Move a file into ``target`` and return whether it is gone from its original location.
 
         If the move fails, the file is deleted, provided that its content can be restored.
         """

@@ -1,7 +1,8 @@
-"""Connects `RepairPolicy` to a member's reports and files, and logs each step.
+"""Feeds actor reports to `RepairPolicy`, applies its decisions to the member's files and logs each step.
 
-The files are accessed by one background job at a time, so a stalled disk delays a repair but not the supervisor.
-The ledger is ``<data-dir>/damaged/repairs.json``. Deleting it makes the member forget its repairs.
+All file access happens in background jobs that run one at a time, so a stalled disk can delay a repair but cannot block
+the supervisor. Repairs are recorded in a ledger at ``<data-dir>/damaged/repairs.json``. Deleting this file resets the
+member's repair history.
 """
 
 from __future__ import annotations
@@ -45,7 +46,7 @@ class Machine(NamedTuple):
     """The operating system functions that repairs use."""
 
     files: FileSystem = OSFileSystem()
-    #: Returns seconds since 1970.
+    #: Returns the current Unix time in seconds.
     time: Callable[[], float] = time.time
     start_job: Callable[[Callable[[], object]], Future[object]] = in_background
     remove_dispensable: Callable[[Path, float], list[Path]] = remove_dispensable
@@ -55,7 +56,7 @@ _THIS_MACHINE: Final = Machine()
 
 
 def seen_of(states: ActorStates, view: ClusterView | None) -> Seen:
-    """Build a `Seen` from the states of the running actors, and from the raft actor's cluster view."""
+    """Build a `Seen` object from the running actors' states and the raft actor's cluster view."""
     apply, raft, snapshot = states.apply, states.raft or RaftActorState(), states.snapshot
     seen = Seen(
         None if apply is None else apply.applied,
@@ -80,7 +81,7 @@ def seen_of(states: ActorStates, view: ClusterView | None) -> Seen:
 
 
 class Repairs:
-    """The repairs of one member. Arguments named ``now`` are monotonic seconds."""
+    """Manages repairs for a member. All ``now`` arguments are monotonic times in seconds."""
 
     def __init__(self, config: Config, machine: Machine = _THIS_MACHINE) -> None:
         self._config = config
@@ -97,12 +98,12 @@ class Repairs:
         self._job: tuple[Future[object], Callable[[object], None]] | None = None
         self._next_cleanup = self._next_check = self._next_move = 0.0
         self._lacks_checkpoint = True
-        #: When a message last arrived from a leader (key True) and from a candidate (key False).
+        #: The time of the last message from a leader (under the key True) and from a candidate (under the key False).
         self._heard_at = dict.fromkeys((True, False), float("-inf"))
 
     @property
     def is_busy(self) -> bool:
-        """Whether a job is under way, so that `advance` should be called again soon."""
+        """Whether a background job is running, in which case `advance` should be called again soon."""
         return self._job is not None
 
     @property
@@ -131,7 +132,7 @@ class Repairs:
         """Run the repair steps that are due. If the member must stop, return the reason.
 
         Raises:
-            OSError: the disk refused to move the log.
+            OSError: the log could not be moved.
         """
         policy, wall = self.policy, self._machine.time()
         is_idle = self._finish_job()
@@ -144,25 +145,25 @@ class Repairs:
             seconds = round(wall - repair.began, 1)
             self._log.info("damage repaired", part=repair.part.value, seconds=seconds)
             self._next_cleanup = now
-        # Store the ledger first. This also detects whether an administrator has deleted its file.
+        # Save the ledger first. This also detects whether an administrator has deleted the ledger file.
         if not is_idle or self._store_ledger():
             return ""
         if reason := policy.stop_reason(wall):
             if policy.ledger.gave_up:
-                reason += f". To try again on this machine, remove {self._files.ledger_path}"
+                reason += f". To retry on this machine, delete {self._files.ledger_path}"
             return "" if self._store_ledger() else f"{reason}. {_WAY_OUT}"
         self._start_next_job(running, now)
         return ""
 
     def close(self) -> None:
-        """Finish a move that is under way, and store the ledger, so that the next start continues a repair."""
+        """Finish any file move in progress and save the ledger, so the repair can resume on the next start."""
         while self.policy.held() and (self._job is not None or self._store_ledger()):
             assert self._job is not None
             wait([self._job[0]])
             self._finish_job()
 
     def metrics(self) -> tuple[Figure, ...]:
-        """Return the repairs for /metrics."""
+        """Return the repair samples for /metrics."""
         repaired = self.policy.condition(self._machine.time()).repaired
         return (
             *(sample("zetcd_damage_found_total", self._counts[each], each.value) for each in Part),
@@ -178,14 +179,14 @@ class Repairs:
         self._job = (self._machine.start_job(job), then)
 
     def _finish_job(self) -> bool:
-        """Collect the result of a finished job, and return whether no job is running now."""
+        """Collect the background job's result if it has finished. Return True if no job is left running."""
         if self._job is not None and self._job[0].done():
             (future, then), self._job = self._job, None
             then(future.result())
         return self._job is None
 
     def _store_ledger(self) -> bool:
-        """Start storing the ledger if it has changed, and return whether it had changed."""
+        """Start saving the ledger if it has changed. Return True if a save was started."""
         content = msgspec.json.encode(self.policy.ledger)
         if content == self._stored:
             return False

@@ -1,9 +1,9 @@
 """Decides which actors to start, kill and restart, and when to give up. This module does no I/O.
 
 How it works
-    Each actor is in one phase, which changes with exits, reports and timeouts. `ready` returns the resulting
-    actions. The raft and wal actors must agree on which entries are durable, so they form a group. If either
-    dies, the other is killed, and both restart together.
+    Each actor moves between the phases below in response to exits, reports and timeouts, and `ready` returns the
+    resulting actions. The raft and wal actors form a group, because they must agree on which entries are durable. If
+    either one dies, the other is killed and the two are restarted together.
 
         WAITING ──pause over──► STARTING ──first report──► RUNNING
            ▲                        │                         │
@@ -12,29 +12,31 @@ How it works
            └──────── died ───────── KILLED ◄──────────────────┘ group has died
 
 Busy and stuck actors
-    When an actor stops reporting, the supervisor asks the kernel for the state of its thread (`Activity`). An actor
-    that is running or waiting for a core counts as making progress. An actor that is sleeping or stopped is replaced.
-    An actor that computes for minutes without reporting is also replaced, because long tasks must run in slices.
-    An actor that waits for a disk is never killed. It could not exit until the disk responds, its successor would
-    block too, and a failure of its sync would go unnoticed.
+    When an actor stops reporting, the supervisor gets the state of its thread from the kernel (`Activity`). An actor
+    that is running or waiting for a CPU is assumed to be making progress, while one that is sleeping or suspended is
+    replaced. An actor that uses minutes of CPU time without reporting is also replaced, since long tasks are required
+    to run in slices. An actor that is blocked on disk I/O is never killed, because it could not exit until the disk
+    responded, its replacement would block too, and a failed sync would go unnoticed.
 
-Which deaths stop the member
-    Clients must not be able to stop a member on purpose. An actor that handles untrusted input (`EXPOSED`) is
-    therefore always restarted, once it has started successfully. If the apply actor dies while executing an entry,
-    the death counts only against that entry. If the same entry fails too often, the member stops and reports it.
+When a crash stops the member
+    Clients must not be able to bring a member down deliberately, so an actor that handles untrusted input (`EXPOSED`)
+    is always restarted as long as it had started successfully. If the apply actor dies while executing an entry, the
+    crash is counted against that entry only. If the same entry fails too many times, the member shuts down and reports
+    the entry.
 
 Worked example
-    The wal actor dies at 10.0 s, and `ready` returns gone={wal-0}, kill={raft-0}. The raft actor exits at 10.01 s,
-    and `ready` returns gone={raft-0}. That exit was requested, so it is not counted. At 10.05 s the pause is over,
-    and `ready` returns start={raft-0, wal-0}. A fifth death in the group within 30 s stops the member.
+    The wal actor dies at 10.0 s, and `ready` returns gone={wal-0}, kill={raft-0}. The raft actor exits at 10.01 s, and
+    `ready` returns gone={raft-0}. Since this exit was requested, it does not count as a crash. At 10.05 s the restart
+    delay expires, and `ready` returns start={raft-0, wal-0}. If the group crashes five times within 30 s, the member
+    shuts down.
 
 Invariants
-    - An actor is started only when every process of its group has been reported dead.
-    - A death is counted once, against the group of the actor that died by itself.
-    - After a stop has been decided, nothing is started or killed any more.
+    - An actor is not started until every process in its group has been reported dead.
+    - Each crash is counted once, against the group of the actor that originally failed.
+    - Once the policy has decided to stop the member, it does not start or kill any more actors.
 
-The policy must never mistake a pause of the supervisor itself (stopped, suspended, starved of CPU) for the silence
-of its actors.
+The policy must never treat actors as unresponsive just because the supervisor itself was stopped, suspended or starved
+of CPU.
 """
 
 from __future__ import annotations
@@ -51,16 +53,17 @@ from zetcd.errors import ExitCode
 from zetcd.messages.node import ActorRole
 from zetcd.runtime.processes.activity import Activity
 
-#: Role and instance of an actor.
+#: Identifies an actor by its role and instance number.
 ActorKey = tuple[ActorRole, int]
 
-#: Roles that may be restarted only together.
+#: Roles that must always be restarted together.
 SHARED_FATES: Final = ((ActorRole.RAFT, ActorRole.WAL),)
 
-#: Roles that are restarted however often they die. Without them, the member still serves everything except logins.
+#: Roles that are restarted no matter how often they crash. While they are down, the member can still serve everything
+#: except logins.
 EXPENDABLE: Final = frozenset({ActorRole.PASSWORD, ActorRole.AUDIT})
 
-#: Roles that handle untrusted input. Their deaths count towards stopping the member only during startup.
+#: Roles that handle untrusted input. Their crashes count toward the restart limit only if they occur during startup.
 EXPOSED: Final = frozenset(
     {
         ActorRole.GATEWAY,
@@ -71,11 +74,11 @@ EXPOSED: Final = frozenset(
     }
 )
 
-#: Roles that write no files, so any OS error that ends them must have come from a socket.
+#: Roles that do not write files, so a fatal OS error must have come from a socket.
 _WITHOUT_WRITES: Final = EXPOSED - {ActorRole.SNAPSHOT}
 
-#: A flood at the native port or the peer port can make libzmq abort the actor there (SIGABRT). That must not stop the
-#: member, however often it happens.
+#: Flooding the native port or the peer port can cause libzmq to abort the listening actor (SIGABRT). These crashes must
+#: never bring down the member, no matter how often they occur.
 _CAUSED_BY_FLOOD: Final = frozenset({(ActorRole.GATEWAY, -6), (ActorRole.RAFT, -6)})
 
 #: Exit codes after which a restart would only repeat the failure, or make it worse.
@@ -91,33 +94,33 @@ FATAL_EXIT_CODES: Final = frozenset(
     }
 )
 
-#: A longer gap between two readings of the clock means that the supervisor itself did not run.
+#: If two clock readings are at least this far apart, the supervisor itself must have been paused.
 OWN_PAUSE_SECONDS_MIN: Final = 1.5
-#: The maximum number of times that the restart delay is doubled. The delay reaches its cap much earlier.
+#: The maximum number of times to double the restart delay. In practice, the delay reaches its cap much sooner.
 _DOUBLINGS_MAX: Final = 32
 
 _WAY_OUT: Final = (
-    "If memory ran out, give the member more memory and start it again. If the other members serve, "
-    "replace this one. If all members stop here, restore a backup: `zetcd backup restore --to-revision` "
-    "takes the revision_before that apply has logged"
+    "If the member ran out of memory, allocate more memory and restart it. If the other members are still "
+    "serving clients, replace this one. If all members fail on this entry, restore a backup by running `zetcd "
+    "backup restore --to-revision` with the revision_before value logged by the apply actor"
 )
 
 
 class Phase(IntEnum):
     """The stage of an actor's lifecycle."""
 
-    #: The actor has no process, and starts when its group's restart delay is over.
+    #: The actor is not running, and will be started when its group's restart delay expires.
     WAITING = 0
-    #: The actor was forked, but has not reported yet.
+    #: The actor has been forked but has not sent its first report yet.
     STARTING = 1
-    #: The actor has reported.
+    #: The actor has sent at least one report.
     RUNNING = 2
-    #: The actor is being killed; its death is expected but not yet reported.
+    #: The actor is being killed, but its exit has not been reported yet.
     KILLED = 3
 
 
 class Stop(NamedTuple):
-    """Why the member stops."""
+    """The exit code and reason for shutting down the member."""
 
     exit_code: ExitCode
     reason: str
@@ -126,7 +129,7 @@ class Stop(NamedTuple):
 class Actions(NamedTuple):
     """The actions for the supervisor to take, in field order. Each tuple is sorted."""
 
-    #: The actors whose deaths must be reported to the other actors.
+    #: Actors that have exited. The remaining actors must be notified.
     gone: tuple[ActorKey, ...] = ()
     #: Actors to kill with SIGKILL.
     kill: tuple[ActorKey, ...] = ()
@@ -138,16 +141,16 @@ class Actions(NamedTuple):
 
 @dataclass(slots=True)
 class _Actor:
-    """One actor as the policy sees it."""
+    """The state that the policy tracks for each actor."""
 
     phase: Phase = Phase.WAITING
-    #: When the actor was forked or last reported, in seconds.
+    #: The time, in seconds, of the actor's latest report, or of its fork if it has not reported yet.
     heard_at: float = 0.0
-    #: The last time at which the kernel showed this actor to be working while it was silent.
+    #: The last time the kernel showed the actor as active while its report was overdue.
     active_at: float = 0.0
     #: The first activity sample since the actor's last report, or None if none was taken.
     first_seen: Activity | None = None
-    #: The latest activity sample since that report.
+    #: The most recent activity sample since the actor's last report.
     last_seen: Activity | None = None
     #: Why the actor is being killed.
     kill_reason: str = ""
@@ -156,12 +159,12 @@ class _Actor:
     restarts: int = -1
     #: The number of restarts that were requested by the actor itself or by a repair.
     planned_restarts: int = 0
-    #: Whether the actor is being killed because it is in an endless computation or is blocked unexpectedly.
+    #: Whether the actor is being killed because it is stuck in an infinite loop or unexpectedly blocked.
     has_hung: bool = False
 
     @property
     def busy_seconds(self) -> float:
-        """The CPU time that the actor has been observed to use since its last report."""
+        """The actor's observed CPU time since its last report."""
         if self.first_seen is None or self.last_seen is None:
             return 0.0
         return self.last_seen.cpu_seconds - self.first_seen.cpu_seconds
@@ -173,19 +176,19 @@ class _Group:
 
     #: The group's actors, sorted.
     members: tuple[ActorKey, ...]
-    #: Times of the deaths within the window, oldest first.
+    #: The times of all crashes within the restart window, oldest first.
     deaths: deque[float] = field(default_factory=deque)
-    #: The deaths that count towards stopping the member.
+    #: The times of the crashes that count toward the restart limit.
     counted: deque[float] = field(default_factory=deque)
-    #: When the group's waiting actors start.
+    #: The time at which the group's waiting actors will be started.
     start_at: float = 0.0
 
 
 class RestartPolicy:
-    """The restart policy for all actors of one node. It receives events, and `ready` returns the actions."""
+    """The restart policy for a node's actors. Feed it events, then call `ready` to get the actions to take."""
 
     def __init__(self, config: SupervisorConfig, actors: Sequence[ActorKey], now: float) -> None:
-        """Start with every actor waiting and due at ``now`` (monotonic seconds)."""
+        """Schedule every actor to start at ``now``, a monotonic time in seconds."""
         self._config = config
         self._actors = {key: _Actor() for key in sorted(actors)}
         self._groups = _groups(self._actors)
@@ -200,7 +203,7 @@ class RestartPolicy:
         self._held: frozenset[ActorRole] = frozenset()
         #: The index of the log entry that the apply actor was executing when it last died.
         self._failed_entry: Index = 0
-        #: The number of times that the apply actor has died on that entry.
+        #: The number of times the apply actor has died while executing the failed entry.
         self._entry_failures = 0
 
     # --- events ---------------------------------------------------------------------------------
@@ -218,13 +221,15 @@ class RestartPolicy:
         """Record that an actor's process has exited.
 
         Args:
-            key: The actor.
+            key: The actor that exited.
             exit_code: The exit code, or the negated signal number.
-            now: Monotonic seconds.
+            now: The monotonic time, in seconds.
             entry: The log entry that the actor was executing, or 0.
         """
         actor = self._actors[key]
-        assert actor.phase is not Phase.WAITING, f"{_name(key)} died without a process"
+        assert actor.phase is not Phase.WAITING, (
+            f"{_name(key)} was reported dead but had no process"
+        )
         phase, actor.phase = actor.phase, Phase.WAITING
         actor.is_ready = False
         self._gone.append(key)
@@ -233,14 +238,14 @@ class RestartPolicy:
         )
         if exit_code in FATAL_EXIT_CODES and not is_socket_error:
             code = ExitCode(exit_code)
-            self._decide_stop(code, f"{_name(key)} ended with {code.name} ({exit_code})")
+            self._decide_stop(code, f"{_name(key)} exited with {code.name} ({exit_code})")
         elif exit_code == ExitCode.RESTORE:
-            # This is not a failure: the actor restarts from a checkpoint, or with a repaired log.
+            # This is a planned restart, either to load a checkpoint or to open a repaired log.
             self._group_of[key].start_at = now
             actor.planned_restarts += phase is not Phase.KILLED
             for other in self._group_of[key].members:
                 if self._actors[other].phase in (Phase.STARTING, Phase.RUNNING):
-                    self._kill_actor(other, f"restarts together with {_name(key)}")
+                    self._kill_actor(other, f"restarting together with {_name(key)}")
                     self._actors[other].planned_restarts += 1
         elif (key[0], exit_code) in _CAUSED_BY_FLOOD:
             self._restart_later(key, now)
@@ -251,7 +256,7 @@ class RestartPolicy:
             self._count_death(key, _ended(exit_code), now, has_started=phase is Phase.RUNNING)
 
     def suspects(self, now: float) -> tuple[ActorKey, ...]:
-        """Return the actors whose report is overdue. The caller passes their kernel activity to `observed`."""
+        """Return the actors whose reports are overdue. The caller should pass their activity to `observed`."""
         return tuple(
             key
             for key, actor in self._actors.items()
@@ -260,7 +265,7 @@ class RestartPolicy:
         )
 
     def observed(self, key: ActorKey, activity: Activity, now: float) -> None:
-        """Record the activity of a silent actor's thread."""
+        """Record a thread activity sample for an actor that has stopped reporting."""
         actor = self._actors[key]
         before, actor.last_seen = actor.last_seen, activity
         actor.first_seen = actor.first_seen or activity
@@ -269,7 +274,7 @@ class RestartPolicy:
             actor.active_at = now
 
     def progressed(self, key: ActorKey) -> None:
-        """Record that a silent actor is making progress, so that its CPU time is counted from now."""
+        """Reset the CPU time count for an actor that is making progress despite not reporting."""
         actor = self._actors[key]
         actor.first_seen = actor.last_seen
 
@@ -291,19 +296,21 @@ class RestartPolicy:
                 self._check_start(key, now)
 
     def _how_stuck(self, key: ActorKey, now: float) -> str:
-        """Return why a running actor is considered stuck; empty if it is not."""
+        """Return the reason a running actor is considered stuck, or an empty string if it is not stuck."""
         actor, config = self._actors[key], self._config
         idle, seen = now - max(actor.heard_at, actor.active_at), actor.last_seen
         if seen is not None and seen.is_stopped:
             is_stuck = idle > config.silent_seconds_max
-            return f"was stopped by a signal for {idle:.1f} s" if is_stuck else ""
+            return f"was suspended by a signal for {idle:.1f} s" if is_stuck else ""
         if actor.busy_seconds > config.busy_seconds_max:
-            return f"used {actor.busy_seconds:.0f} s of processor time without a report"
+            return (
+                f"used {actor.busy_seconds:.0f} s of CPU time without reporting to the supervisor"
+            )
         is_stuck = idle > self._silence_max(key)
-        return f"was silent for {idle:.1f} s and did no work" if is_stuck else ""
+        return f"was idle and unresponsive for {idle:.1f} s" if is_stuck else ""
 
     def _check_start(self, key: ActorKey, now: float) -> None:
-        """Stop the member if a starting actor has been idle for too long, or computes endlessly."""
+        """Stop the member if an actor has been idle for too long or used too much CPU time during startup."""
         actor = self._actors[key]
         idle = now - max(actor.heard_at, actor.active_at)
         if max(idle, actor.busy_seconds) > self._config.start_seconds_max:
@@ -311,7 +318,7 @@ class RestartPolicy:
             self._decide_stop(ExitCode.FAILED, reason)
 
     def _silence_max(self, key: ActorKey) -> float:
-        """Return how many seconds an actor may be both silent and idle before it counts as stuck."""
+        """Return how many seconds an actor can be idle without reporting before it is considered stuck."""
         config = self._config
         if key[0] is ActorRole.WAL:
             return config.wal_silent_seconds_max
@@ -322,7 +329,7 @@ class RestartPolicy:
         return config.silent_seconds_max
 
     def hold(self, roles: frozenset[ActorRole]) -> None:
-        """Kill the actors of these roles, and keep them stopped until a later call omits their role."""
+        """Kill all actors with these roles, and keep them down until a later call no longer lists their role."""
         self._held = roles
         for key, actor in self._actors.items():
             if key[0] in roles and actor.phase in (Phase.STARTING, Phase.RUNNING):
@@ -330,7 +337,7 @@ class RestartPolicy:
                 actor.planned_restarts += 1
 
     def stop(self) -> None:
-        """Record that the member is stopping for another reason. No actor is started or killed afterwards."""
+        """Record that the member is shutting down for another reason. No more actors will be started or killed."""
         self._is_stopped = True
 
     # --- decisions ------------------------------------------------------------------------------
@@ -345,7 +352,7 @@ class RestartPolicy:
         return Actions(gone, kill, self._start_due())
 
     def next_timer(self) -> float:
-        """Return the next time at which a start or a silence check may be due."""
+        """Return the next time at which an actor may need to be started or checked for liveness."""
         due = [self._now + self._config.silent_seconds_max]
         if not self._is_stopped:
             due += [group.start_at for group in self._groups if self._is_waiting(group)]
@@ -372,19 +379,19 @@ class RestartPolicy:
         )
 
     def _count_death(self, key: ActorKey, how: str, now: float, *, has_started: bool) -> None:
-        """Stop the member if the group has died too often. Otherwise restart the group after a pause."""
+        """Count a crash and schedule the group's restart, or stop the member if the restart limit is reached."""
         group, window = self._group_of[key], self._config.restart_window_seconds
         if key[0] not in EXPENDABLE and not (has_started and key[0] in EXPOSED):
             count = _note(group.counted, now, window)
             if count >= self._config.restarts_max:
                 names = _names(group.members)
-                reason = f"{_name(key)} {how}: death {count} of {names} within {window:g} s"
+                reason = f"{_name(key)} {how} (failure {count} for {names} within {window:g} s)"
                 self._decide_stop(ExitCode.GIVE_UP, reason)
                 return
         self._restart_later(key, now)
 
     def _fail_entry(self, key: ActorKey, entry: Index, how: str, now: float) -> None:
-        """Stop the member if this entry has failed too often, however long each attempt took."""
+        """Stop the member if this entry has failed too many times, regardless of how long each attempt took."""
         self._entry_failures = 1 + (self._entry_failures if entry == self._failed_entry else 0)
         self._failed_entry = entry
         if self._entry_failures < self._config.restarts_max:
@@ -392,8 +399,7 @@ class RestartPolicy:
             return
         self._decide_stop(
             ExitCode.GIVE_UP,
-            f"entry {entry} of the log cannot be executed: {_name(key)} {how} in attempt "
-            f"{self._entry_failures}. {_WAY_OUT}",
+            f"cannot apply log entry {entry}: {_name(key)} {how} on attempt {self._entry_failures}. {_WAY_OUT}",
         )
 
     def _restart_later(self, key: ActorKey, now: float) -> None:
@@ -404,7 +410,7 @@ class RestartPolicy:
         group.start_at = now + min(pause, config.restart_pause_seconds_max)
         for other in group.members:
             if self._actors[other].phase in (Phase.STARTING, Phase.RUNNING):
-                self._kill_actor(other, f"restarts together with {_name(key)}")
+                self._kill_actor(other, f"restarting together with {_name(key)}")
 
     def _kill_actor(self, key: ActorKey, reason: str) -> None:
         actor = self._actors[key]
@@ -414,35 +420,35 @@ class RestartPolicy:
         self._kill.append(key)
 
     def _decide_stop(self, exit_code: ExitCode, reason: str) -> None:
-        """Decide to stop the member. Only the first reason is kept."""
+        """Record a decision to stop the member. If called more than once, the first reason is kept."""
         if not self._is_stopped:
             self._stop = Stop(exit_code, reason)
             self._is_stopped = True
 
-    # --- questions ------------------------------------------------------------------------------
+    # --- queries --------------------------------------------------------------------------------
 
     def is_ready(self) -> bool:
         """Return whether every actor is ready."""
         return all(actor.is_ready for actor in self._actors.values())
 
     def phase(self, key: ActorKey) -> Phase:
-        """Return the stage of an actor's lifecycle."""
+        """Return an actor's current lifecycle phase."""
         return self._actors[key].phase
 
     def kill_reason(self, key: ActorKey) -> str:
-        """Return the reason for killing an actor that `ready` has listed."""
+        """Return the reason for killing an actor that was listed by `ready`."""
         return self._actors[key].kill_reason
 
     def is_actor_ready(self, key: ActorKey) -> bool:
-        """Return whether one actor is ready."""
+        """Return whether the given actor is ready."""
         return self._actors[key].is_ready
 
     def restarts(self, key: ActorKey) -> int:
-        """Return how many times an actor has been started again."""
+        """Return how many times an actor has been restarted."""
         return max(0, self._actors[key].restarts)
 
     def failures(self, key: ActorKey) -> int:
-        """Return the number of an actor's unplanned restarts."""
+        """Return how many of an actor's restarts were unplanned."""
         return max(0, self.restarts(key) - self._actors[key].planned_restarts)
 
     def has_hung(self, key: ActorKey) -> bool:
@@ -472,7 +478,7 @@ def _groups(actors: Iterable[ActorKey]) -> tuple[_Group, ...]:
 
 
 def _note(times: deque[float], now: float, window: float) -> int:
-    """Add ``now`` to ``times``, and return how many of the times lie within the window."""
+    """Append ``now`` to ``times`` and return the number of timestamps that fall within the window."""
     times.append(now)
     while times[0] < now - window:
         times.popleft()
@@ -480,7 +486,9 @@ def _note(times: deque[float], now: float, window: float) -> int:
 
 
 def _ended(exit_code: int) -> str:
-    return f"was killed by signal {-exit_code}" if exit_code < 0 else f"ended with {exit_code}"
+    return (
+        f"was killed by signal {-exit_code}" if exit_code < 0 else f"exited with code {exit_code}"
+    )
 
 
 def _name(key: ActorKey) -> str:

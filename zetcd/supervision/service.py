@@ -1,4 +1,4 @@
-"""Detects how this member is run, so that the verdict can suggest the right commands."""
+"""Detects how this member was launched, so that the verdict can suggest the right commands."""
 
 from __future__ import annotations
 
@@ -12,7 +12,10 @@ from zetcd.messages.health import Service
 def service_of(
     config: Config, *, notifies: bool, cgroups: Path = Path("/proc/self/cgroup")
 ) -> Service:
-    """Return the service that runs this member. ``notifies`` is true if a service manager awaits its readiness."""
+    """Detect the service that runs this member.
+
+    ``notifies`` is true if a service manager is expecting a readiness notification.
+    """
     unit = ""
     with suppress(OSError, ValueError):
         names = [line.rpartition("/")[2] for line in cgroups.read_text().splitlines()]
@@ -22,7 +25,7 @@ def service_of(
         return Service(unit=unit.removesuffix(".service") or "zetcd")
     home = Path(config.data_dir).absolute().parent
     with suppress(OSError):
-        # Recognise the directory layout of `zetcd local`, even if the node was restarted by hand.
+        # Detect the directory layout used by `zetcd local`, even if the node was restarted manually.
         if (
             home.name == config.name
             and str(home).isprintable()

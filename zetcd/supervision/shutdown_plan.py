@@ -1,19 +1,19 @@
-"""The order in which a node's actors stop, and the deadline of each stage. This module does no I/O.
+"""Defines the order in which actors shut down and the deadline for each stage. Performs no I/O.
 
-    stage 1  gateways       send clients to other members, and answer the accepted requests
-    stage 2  raft           hands leadership over, so that nobody waits for an election, and relays late proposals
-    stage 3  apply, watch   finish the committed entries; apply closes LMDB
+    stage 1  gateways       redirect clients to other members and finish in-flight requests
+    stage 2  raft           transfers leadership to avoid waiting for an election, and forwards late proposals
+    stage 3  apply, watch   finish processing committed entries; the apply actor closes LMDB
     stage 4  wal            syncs and closes the log
-    stage 5  peer-tls       relays the earlier stages' last messages to other members
-             password       may be in the middle of a hash, which is no longer needed
-             audit          writes the gateways' last audit lines
+    stage 5  peer-tls       forwards any remaining messages from earlier stages to other members
+             password       may still be computing a hash that is no longer needed
+             audit          writes the remaining audit log lines from the gateways
 
-No part of the drain time is reserved for the last stage.
+None of the drain timeout is reserved for the last stage.
 
 Invariants
-    - A stage begins when all actors of the earlier stages have exited or timed out.
+    - A stage begins once all actors in the earlier stages have exited or timed out.
     - Each actor is asked to stop exactly once.
-    - At the end of the drain time all remaining actors are killed.
+    - Any actors still running when the drain timeout expires are killed.
 """
 
 from __future__ import annotations
@@ -31,8 +31,8 @@ _STAGES: Final = (
     (ActorRole.WAL,),
     (ActorRole.PEER_TLS, ActorRole.PASSWORD, ActorRole.AUDIT),
 )
-#: The deadline of each stage, as a fraction of the drain time. Gateways get the most time, because a write that they
-#: abandon has an unknown outcome.
+#: The deadline for each stage, as a fraction of the drain timeout. Gateways get the largest share, because any write
+#: they abandon leaves its client with an unknown outcome.
 _STAGE_ENDS: Final = (0.5, 0.75, 0.85, 0.95, 0.95)
 
 
@@ -45,7 +45,7 @@ class ShutdownRequest(NamedTuple):
 
 
 class ShutdownPlan:
-    """The shutdown of one node, from the signal until the last actor exits."""
+    """Tracks a node's shutdown from the initial signal until the last actor exits."""
 
     def __init__(self, actors: Iterable[ActorKey], now: float, drain_seconds: float) -> None:
         """Plan to stop the running ``actors`` within ``drain_seconds`` of ``now``."""
@@ -71,19 +71,19 @@ class ShutdownPlan:
         return tuple(requests)
 
     def next_timer(self) -> float:
-        """Return the time at which a stage, or the whole drain time, ends."""
+        """Return the time at which the current stage or the overall drain timeout expires."""
         return self._kill_at() if self._asked == len(_STAGES) else self._stage_end()
 
     def to_kill(self, now: float) -> tuple[ActorKey, ...]:
-        """Return the actors that are still running after the drain time."""
+        """Return the actors that are still running after the drain timeout has expired."""
         return tuple(self._running) if now >= self._kill_at() else ()
 
     def is_done(self) -> bool:
-        """Return whether every actor has ended."""
+        """Return whether all actors have exited."""
         return not self._running
 
     def _awaited(self) -> bool:
-        """Return whether an actor of the current stage is still running. Earlier stages are no longer awaited."""
+        """Return whether any actor in the current stage is still running, ignoring earlier stages."""
         roles = _STAGES[self._asked - 1] if self._asked else ()
         return any(actor[0] in roles for actor in self._running)
 

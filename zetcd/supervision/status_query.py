@@ -1,4 +1,4 @@
-"""Asks a running node for its status, on the control socket in its runtime directory."""
+"""Queries a running node's status through the control socket in its runtime directory."""
 
 from __future__ import annotations
 
@@ -18,11 +18,11 @@ from zetcd.messages.health import ReplicatorReport
 from zetcd.messages.state import ActorStates
 from zetcd.supervision.node_status import CONTROL_NAME, SUPERVISOR_NAME, ControlRequest, NodeStatus
 
-#: The timeout for a status request. A supervisor that is not stuck answers within one turn of its loop.
+#: The timeout for a status request. Unless the supervisor is stuck, it responds within one event loop iteration.
 ANSWER_SECONDS_MAX: Final = 2.0
-#: Column of the path in /proc/net/unix.
+#: The index of the path column in /proc/net/unix.
 _PATH_COLUMN: Final = 7
-#: The process, user and group at the other end of a unix socket.
+#: The process, user and group ids of a Unix socket's peer.
 _CREDENTIALS: Final = struct.Struct("iII")
 
 
@@ -30,9 +30,9 @@ class NodeReply(NamedTuple):
     """The result of querying one node."""
 
     name: str
-    #: The node's status; None if it did not answer.
+    #: The node's status, or None if it did not respond.
     status: NodeStatus | None
-    #: Why the node did not answer.
+    #: The reason the node did not respond.
     reason: str = ""
 
 
@@ -44,7 +44,7 @@ def ask(
     *,
     ends_archiving: bool = False,
 ) -> NodeReply:
-    """Request the status of the node that ``config`` describes, waiting at most ``seconds``."""
+    """Query the status of the node described by ``config``, waiting up to ``seconds`` for a response."""
     path = Path(config.runtime_dir) / CONTROL_NAME
     spare = used_spare_runtime_dir(config)
     if spare is not None and not os.path.lexists(path) and os.path.lexists(spare / CONTROL_NAME):
@@ -77,7 +77,7 @@ def _ask_at(name: str, path: Path, seconds: float, request: ControlRequest) -> N
     except PermissionError:
         return NodeReply(name, None, _no_permission(path))
     except OSError:
-        return NodeReply(name, None, f"not running: there is no {path}")
+        return NodeReply(name, None, f"not running: {path} does not exist")
     import zmq  # noqa: PLC0415 - `zetcd --help` loads this module, and must answer at once
 
     context: zmq.Context[zmq.Socket[bytes]] = zmq.Context.instance()
@@ -91,11 +91,11 @@ def _ask_at(name: str, path: Path, seconds: float, request: ControlRequest) -> N
     try:
         return NodeReply(name, decode_status(answer))
     except msgspec.DecodeError as error:
-        return NodeReply(name, None, f"unexpected answer: {error}")
+        return NodeReply(name, None, f"unexpected response: {error}")
 
 
 def decode_status(answer: bytes) -> NodeStatus:
-    """Decode the answer of a supervisor of any release; raises `msgspec.DecodeError`."""
+    """Decode a status response from any zetcd release. Raise `msgspec.DecodeError` if it is invalid."""
     status = msgspec.json.decode(answer, type=NodeStatus)
     if status.states != ActorStates():
         return status
@@ -104,10 +104,10 @@ def decode_status(answer: bytes) -> NodeStatus:
 
 
 def _why_silent(path: Path, seconds: float) -> str:
-    """Ask the kernel whether a process still listens on a control socket, and what state it is in."""
+    """Diagnose a timeout by checking whether a process is listening on the socket and what state it is in."""
     import psutil  # noqa: PLC0415 - as zmq above
 
-    silent = f"running, but gave no answer within {seconds:g} s: it is frozen or overloaded"
+    silent = f"running, but did not respond within {seconds:g} s: it is either hung or overloaded"
     try:
         with system_socket(AF_UNIX) as probe:
             probe.setblocking(False)
@@ -117,16 +117,16 @@ def _why_silent(path: Path, seconds: float) -> str:
             )
         state = psutil.Process(pid).status()
     except (BlockingIOError, psutil.Error):
-        # The queue of connections is full, or the process is in another container.
+        # Either the listen backlog is full or the process is in another container.
         return silent
     except PermissionError:
         return _no_permission(path)
     except OSError:
-        return f"not running: no process listens on {path}"
+        return f"not running: no process is listening on {path}"
     if state == psutil.STATUS_STOPPED:
         return f"paused by a signal: resume process {pid} and its descendants with kill -CONT"
     return f"{silent} (process {pid}: {state})"
 
 
 def _no_permission(path: Path) -> str:
-    return f"no permission to open {path}: run this as root, or as the member's user"
+    return f"permission denied for {path}: run this command as root or as the user that runs the member"

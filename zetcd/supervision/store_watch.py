@@ -1,4 +1,4 @@
-"""Detects changes to the store's files that no actor reports."""
+"""Detects changes to the store files that the actors do not report themselves."""
 
 from __future__ import annotations
 
@@ -17,7 +17,7 @@ _INTERVAL_SECONDS: Final = 1.0
 
 
 class StoreWatch:
-    """The store's directory, as the supervisor sees it."""
+    """Monitors the store directory on behalf of the supervisor."""
 
     def __init__(self, config: Config) -> None:
         self._config = config
@@ -26,9 +26,10 @@ class StoreWatch:
         self._loaded_at = 0
 
     def removal(self, now: float) -> DamageFound | None:
-        """Report a deleted store file, which processes that have it open would not notice.
+        """Check whether a store file has been deleted, since processes that have it open would not notice.
 
-        The file must be missing in two consecutive checks, because a defragmentation briefly swaps the directory.
+        The file must be missing in two consecutive checks, because it disappears briefly when defragmentation swaps the
+        directory.
         """
         if now < self._next_check:
             return None

@@ -1,7 +1,7 @@
 """Collects traffic statistics from the local gateways and the other members, for the ``top`` call.
 
-Like an overview's details, the statistics are sent in health reports, and only on demand. Collecting them needs no
-quorum and no space in the store.
+As with member details in the overview, traffic statistics are attached to health reports on demand. They can be
+collected even if the cluster has lost quorum or the store is full.
 """
 
 from __future__ import annotations
@@ -18,26 +18,26 @@ from zetcd.messages.health import ClusterView
 from zetcd.messages.top import GatewayTraffic, MemberTraffic, TopAnswer, TrafficQuery
 from zetcd.runtime.mailbox import Address
 
-#: How long traffic is collected after a request. The console polls every 5 s.
+#: How long to keep collecting traffic statistics after a request. The console polls every 5 s.
 _WANTED_SECONDS: Final = 12.0
 #: How often the gateways are polled.
 _ROUND_SECONDS: Final = 2.0
-#: How long a gateway's answer stays valid.
+#: How long a gateway's traffic report remains valid.
 _FRESH_SECONDS: Final = 6.0
-#: How long a client waits for the other members' statistics, which take four health reports to start arriving.
+#: How long a request waits for statistics from other members. It takes four health reports before they start to arrive.
 _PATIENCE_SECONDS: Final = 4.0
-#: The maximum age of other members' reports, as long as the raft actor keeps sending its views.
+#: Other members' reports are ignored if the raft actor has not sent a cluster view for this long.
 _VIEW_SECONDS: Final = 3.0
-#: The maximum number of flows that a member reports, divided among its gateways.
+#: The maximum number of traffic flows that a member reports. The limit is split among its gateways.
 _FLOWS_MAX: Final = 256
-#: Each gateway may report at least this many flows.
+#: The lower bound on each gateway's share of the flow limit.
 _GATEWAY_FLOWS_MIN: Final = 16
 _FIRST_RELEASE: Final = (0, 4)
 _decode: Final = decoder_of(MemberTraffic).decode
 
 
 class NodeTraffic:
-    """The supervisor's state for ``top``."""
+    """Holds the data that the supervisor needs to respond to ``top`` requests."""
 
     def __init__(self, name: str, gateways: Sequence[Address]) -> None:
         self._name = name
@@ -46,13 +46,13 @@ class NodeTraffic:
         self._reports: dict[Address, tuple[GatewayTraffic, float]] = {}
         self._view: ClusterView | None = None
         self._viewed_at = self._asked_at = self._round_at = float("-inf")
-        #: When polling of the gateways began; None if they are not being polled.
+        #: The time at which gateway polling started, or None if the gateways are not being polled.
         self._began: float | None = None
-        #: The gateways that are waiting for an answer, each with its deadline.
+        #: Maps each gateway that is waiting for a response to its deadline.
         self._waiting: dict[Address, float] = {}
 
     def asked(self, gateway: Address, now: float) -> None:
-        """Record a ``top`` request from a gateway's client."""
+        """Record a ``top`` request forwarded by a gateway."""
         self._asked_at = now
         self._waiting.setdefault(gateway, now + _PATIENCE_SECONDS)
 
@@ -63,7 +63,8 @@ class NodeTraffic:
     def viewed(self, view: ClusterView, now: float) -> tuple[bool, bytes]:
         """Record the raft actor's view of the cluster.
 
-        Return a pair: whether this member wants the other members' traffic, and its own traffic if a peer wants it.
+        Return a tuple of (whether this member is requesting traffic statistics from its peers, its own statistics if
+        any peer has requested them).
         """
         self._view, self._viewed_at = view, now
         own = self._own(now) if self._is_wanted_elsewhere(now) else None
@@ -95,7 +96,7 @@ class NodeTraffic:
         return any(each.condition.wants_traffic for each in self._view.reports)
 
     def _own(self, now: float) -> MemberTraffic | None:
-        """Return this member's traffic, or None if it is still waiting for its gateways."""
+        """Return this member's traffic statistics, or None while still waiting for its gateways to report."""
         fresh = {
             key: each for key, (each, at) in self._reports.items() if now < at + _FRESH_SECONDS
         }
@@ -105,7 +106,7 @@ class NodeTraffic:
         return MemberTraffic(self._name, tuple(fresh.values()), silent)
 
     def _members(self, now: float) -> tuple[tuple[MemberTraffic, ...], bool]:
-        """Return the traffic of every member, and whether the collection is complete."""
+        """Return each member's traffic statistics and a flag that indicates whether they are complete."""
         found = [(self._name, self._own(now))]
         if self._view is not None:
             is_fresh = now < self._viewed_at + _VIEW_SECONDS
@@ -121,9 +122,9 @@ class NodeTraffic:
 
 
 def _traffic_of(member: Member, view: ClusterView) -> MemberTraffic | None:
-    """Return another member's traffic, or the reason why it is unavailable.
+    """Return a peer's traffic statistics, or a placeholder that indicates why they are unavailable.
 
-    Return None if the traffic may still arrive.
+    Return None if the statistics may still arrive.
     """
     name = member.name or f"{member.id:x}"
     report = next((each for each in view.reports if each.id == member.id), None)

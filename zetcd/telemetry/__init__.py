@@ -1,8 +1,8 @@
-"""The one structured log of a process.
+"""Process-wide structured logging.
 
 How it works
-    `log` sets logging up and writes lines, as JSON or for people. `zap` gives them etcd's shape, for
-    `zetcd etcd`, and `etcd_lines` has the lines with which an etcd begins. `rate_limited_log` limits the rate of
-    warnings that clients can cause. `outputs` writes to streams and files. A running member reaches them through
-    `log_queue`, so that a blocked output stops no process.
+    `log` configures logging and writes lines as JSON or human-readable text. `zap` renders lines in etcd's format for
+    `zetcd etcd`, and `etcd_lines` provides the lines that etcd logs at startup. `rate_limited_log` throttles warnings
+    that clients can trigger. `outputs` writes to streams and files. A running member sends its lines through
+    `log_queue`, so that a blocked output cannot stall any of its processes.
 """

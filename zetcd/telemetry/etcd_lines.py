@@ -1,6 +1,6 @@
-"""Builds the etcd log lines that other tools wait for. It does no I/O.
+"""Builds the etcd log lines that third-party tools watch for. Performs no I/O.
 
-They are logged in addition to zetcd's own lines if ``logger = "zap"`` is configured.
+If ``logger = "zap"`` is configured, these lines are logged in addition to zetcd's own.
 """
 
 from __future__ import annotations
@@ -35,7 +35,7 @@ def _urls(config: Config) -> dict[str, object]:
 
 
 def starting(config: Config, *, is_initialized: bool) -> Iterator[Line]:
-    """Yield the lines that etcd logs before it starts."""
+    """Yield the lines that etcd logs at startup."""
     yield Line("configuring peer listeners", {"listen-peer-urls": config.listen_peer_urls})
     yield Line("configuring client listeners", {"listen-client-urls": config.listen_client_urls})
     yield Line(
@@ -89,10 +89,10 @@ def _closing_fields(config: Config) -> dict[str, object]:
 
 
 def closing(config: Config) -> Line:
-    """Return the line that etcd logs when it begins to stop."""
+    """Return the line that etcd logs when it starts shutting down."""
     return Line("closing etcd server", _closing_fields(config))
 
 
 def closed(config: Config) -> Line:
-    """Return the line that etcd logs when it has stopped."""
+    """Return the line that etcd logs once it has shut down."""
     return Line("closed etcd server", _closing_fields(config))

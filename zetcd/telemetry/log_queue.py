@@ -1,9 +1,9 @@
-"""Passes the log lines of a member's processes to the log outputs, so that a slow output blocks no process.
+"""Queues log lines from all of a member's processes, so that a slow output cannot block them.
 
-    actors, supervisor ──one packet a line──► receiving thread ──► a queue and a thread for each output
+    actors, supervisor ──one packet per line──► receiver thread ──► one queue and thread per output
 
-The threads run in the supervisor. A line that was sent is in the kernel, so it survives the crash of its actor.
-A line that does not fit into the socket or into a queue is dropped and counted.
+The threads run in the supervisor process. Once a line has been sent, it is buffered by the kernel and is not lost if
+the actor crashes. If the socket buffer or a queue is full, lines are dropped and counted.
 """
 
 from __future__ import annotations
@@ -21,24 +21,25 @@ from zetcd.telemetry.outputs import Output
 
 #: The maximum total size of the lines that are queued for one output.
 QUEUE_BYTES_MAX: Final = 2 * 1024 * 1024
-#: The maximum size of a line; longer lines are dropped. With Linux's default limits, the socket holds two such lines.
+#: The maximum size of a log line. Longer lines are dropped. With the default Linux limits, the socket buffer has room
+#: for two lines of this size.
 LINE_BYTES_MAX: Final = 192 * 1024
 #: Each packet begins with the number of lines that its sender has dropped since its last packet.
 _HEADER: Final = struct.Struct(">Q")
 #: How often an idle output checks whether its file has been rotated.
 _FOLLOW_SECONDS: Final = 1.0
-#: How long a stopping member waits for an output to accept the remaining lines.
+#: How long to wait at shutdown for an output to accept the remaining lines.
 _PATIENCE_SECONDS: Final = 2.0
 
 
 class LogQueue:
-    """The log queue.
+    """A log queue shared by all of a member's processes.
 
-    Create it before forking the spawner, so that all processes inherit it. Call `start` after the fork.
+    Create the queue before forking the spawner so that all processes inherit it, and call `start` after the fork.
     """
 
     def __init__(self, *, is_terminal: bool = False) -> None:
-        """Make the socket; ``is_terminal`` says whether all outputs are terminals."""
+        """Create the socket pair. ``is_terminal`` indicates whether all outputs are terminals."""
         self.is_terminal = is_terminal
         self._sender, self._receiver = socket.socketpair(socket.AF_UNIX, socket.SOCK_SEQPACKET)
         self._sender.setsockopt(socket.SOL_SOCKET, socket.SO_SNDBUF, QUEUE_BYTES_MAX)
@@ -61,11 +62,11 @@ class LogQueue:
 
     @property
     def dropped_count(self) -> int:
-        """The highest number of lines that any one output has missed."""
+        """The largest number of lines dropped for any single output."""
         return max((each.dropped_count for each in self._writers), default=0)
 
     def start(self, outputs: Iterable[Output]) -> None:
-        """Start writing lines to ``outputs``. The queue takes ownership of the outputs, and closes them."""
+        """Start writing lines to ``outputs``. The queue takes ownership of the outputs and will close them."""
         self._writers = [_Writer(each) for each in outputs]
         self._thread.start()
 
@@ -76,7 +77,7 @@ class LogQueue:
                 writer.add(packet[_HEADER.size :], unsent_count)
 
     def close(self) -> None:
-        """Take no more lines from any process, and write the remaining ones unless an output is blocked."""
+        """Stop accepting lines from all processes, and flush the queue to any outputs that are not blocked."""
         self._sender.shutdown(socket.SHUT_WR)
         if self._thread.is_alive():
             self._thread.join()
@@ -87,7 +88,7 @@ class LogQueue:
 
 
 class _Writer:
-    """The queue and the thread of one output, so that a blocked output does not hold up another one."""
+    """Gives an output its own queue and thread, so that a blocked output cannot hold up the others."""
 
     def __init__(self, output: Output) -> None:
         self._output = output
@@ -100,7 +101,7 @@ class _Writer:
         self._thread.start()
 
     def add(self, line: bytes, unsent_count: int) -> None:
-        """Queue a line, dropping the oldest lines if necessary, because the newest ones explain a crash."""
+        """Queue a line. On overflow, drop the oldest lines, since the newest are needed to diagnose a crash."""
         with self._changed:
             self._lines.append(line)
             self._bytes_count += len(line)

@@ -1,4 +1,4 @@
-"""Writes log lines to one output: a standard stream, or a file that logrotate may move away."""
+"""Writes log lines to a standard stream or to a file that may be rotated by logrotate."""
 
 from __future__ import annotations
 
@@ -11,12 +11,15 @@ from typing import Final
 
 #: Outputs that are not files.
 _STREAMS: Final = ("stderr", "default", "stdout")
-#: The mode of a log file. It is restricted because logs contain keys and addresses.
+#: Log file permissions are restricted because logs contain keys and addresses.
 _FILE_MODE: Final = 0o640
 
 
 class Output:
-    """One of the ``log-outputs``. On errors such as a closed pipe or a full disk, it silently drops lines."""
+    """A destination listed in ``log-outputs``.
+
+    Lines are silently dropped on errors such as a closed pipe or a full disk.
+    """
 
     def __init__(self, name: str) -> None:
         """Open the output.
@@ -36,18 +39,18 @@ class Output:
                 try:
                     line = line[os.write(self._file, line) :]
                 except BlockingIOError:
-                    # Another user of this stream has made it non-blocking.
+                    # Another process or library sharing this stream has put it in non-blocking mode.
                     select.select((), (self._file,), ())
 
     def follow(self) -> None:
-        """Open a new log file if the old one is not at its path any more."""
+        """Reopen the log file if it has been moved or deleted."""
         with contextlib.suppress(OSError):
             if self.name not in _STREAMS and not _is_at(self._file, self.name):
                 old, self._file = self._file, _open(self.name)
                 os.close(old)
 
     def close(self) -> None:
-        """Close a log file; a stream stays open."""
+        """Close the log file. Standard streams are left open."""
         if self.name not in _STREAMS:
             os.close(self._file)
 

@@ -6,9 +6,10 @@ from typing import Final
 
 import structlog
 
-#: The same warning is logged at most this often.
+#: The minimum interval between repeats of the same warning.
 _INTERVAL_SECONDS: Final = 5.0
-#: The limit on distinct warnings per interval. Further warnings are dropped, and the next line reports their number.
+#: The maximum number of distinct warnings per interval. Additional warnings are dropped, and their count is included in
+#: the next one that is logged.
 WARNINGS_MAX: Final = 64
 
 
@@ -24,7 +25,11 @@ class RateLimitedLog:
     def warn(
         self, event: str, error: BaseException | str, now: float, whose: str = "", **fields: str
     ) -> None:
-        """Log a warning, unless it was recently logged for the same party or the overall limit has been reached."""
+        """Log a warning, subject to rate limiting.
+
+        The warning is dropped if it was recently logged for the same client or peer, or if the overall limit has been
+        reached.
+        """
         while self._next and self._next[oldest := next(iter(self._next))] <= now:
             del self._next[oldest]
         text = str(error) or type(error).__name__

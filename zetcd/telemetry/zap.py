@@ -20,11 +20,12 @@ from zetcd.messages.request_text import printable
 
 #: The keys that have a fixed position in a line.
 _PLACED: Final = ("ts", "level", "event", "pathname", "lineno", "node")
-#: Maps level names to zap's names.
+#: Maps log level names to their zap equivalents.
 _LEVELS: Final = {"warning": "warn", "critical": "fatal"}
-#: Maps signal names to Go's names.
+#: Maps signal names to the descriptions that Go uses.
 _SIGNALS: Final = {"SIGTERM": "terminated", "SIGINT": "interrupt", "SIGHUP": "hangup"}
-#: The full path of the package. Its name alone is ambiguous, because a clone of the repository may have that name too.
+#: The full path to the package. The name alone would be ambiguous, because the repository checkout may have the same
+#: name.
 _PACKAGE: Final = __file__.rpartition("/telemetry/")[0] + "/"
 
 
@@ -35,13 +36,13 @@ def call_site() -> Processor:
 
 
 def render_json(_logger: WrappedLogger, _method: str, event: EventDict) -> str:
-    """Return one line of JSON, keys in zap's order."""
+    """Render an event as a line of JSON, using the same key order as zap."""
     head, fields = _parts(event)
     return _json({**head, **fields}, (",", ":"))
 
 
 def _json(fields: EventDict, separators: tuple[str, str]) -> str:
-    """Return UTF-8 JSON as zap does, but escape it if a character could control a terminal."""
+    """Encode as UTF-8 JSON like zap, but fall back to ASCII escapes if there are unprintable characters."""
     text = json.dumps(fields, default=str, ensure_ascii=False, separators=separators)
     return text if text.isprintable() else json.dumps(fields, default=str, separators=separators)
 
@@ -98,13 +99,13 @@ def _elected(fields: EventDict) -> str:
 
 
 def _peer_active(fields: EventDict) -> str:
-    """Format the first contact with a peer as etcd does, because Bitnami's entry point script waits for that line."""
+    """Use etcd's message for the first connection to a peer, because Bitnami's entrypoint script waits for it."""
     if "silent-seconds" in fields:
         return "peer became active"
     return "established TCP streaming connection with remote peer"
 
 
-#: Maps zetcd's events to functions that return etcd's message for them, and that may change the fields.
+#: Maps each zetcd event to a function that returns the equivalent etcd message and may also modify the fields.
 _MESSAGES: Final[dict[str, Callable[[EventDict], str]]] = {
     "stopping": _received_signal,
     "leadership changed": _elected,

@@ -1,4 +1,4 @@
-"""A real cluster for the tests of an application.
+"""Runs a real zetcd cluster for use in application tests.
 
     with Cluster(members=3) as cluster, cluster.client() as client:
         client.put("name", "Ada")
@@ -6,8 +6,9 @@
         assert client.get("name").kvs[0].value == b"Ada"
 
 How it works
-    The test process starts one keeper process, and sends it commands as lines of JSON. The keeper owns the ports, the
-    directories and the members. It has its own session, so it outlives a killed test process and cleans up after it.
+    The test process starts a helper process, called the keeper, and sends it commands as JSON lines. The keeper owns
+    the ports, directories and members. It runs in its own session, so it can still clean up if the test process is
+    killed.
 """
 
 from zetcd.testing.cluster import Cluster

@@ -16,15 +16,15 @@ from zetcd.client.forks import Owner
 from zetcd.errors import InvalidArgument
 from zetcd.testing.messages import Action, ClusterError, Command, Member, Reply
 
-#: The timeout of `Cluster.client`, which leaves time for an election on a busy machine.
+#: The request timeout used by `Cluster.client`. It is long enough to allow for an election on a busy machine.
 _CLIENT_SECONDS: Final = 30.0
 
 
 class Cluster:
-    """One or three members on free ports of 127.0.0.1, which run for the duration of a ``with`` block."""
+    """A one- or three-member cluster that runs on free 127.0.0.1 ports for the duration of a ``with`` block."""
 
     def __init__(self, members: int = 1) -> None:
-        """Describe the cluster; entering the block starts it."""
+        """Configure the cluster. It is not started until the ``with`` block is entered."""
         if type(members) is not int or members not in (1, 3):
             raise InvalidArgument(field="members", value=members, limit="1 or 3")
         self._size = members
@@ -36,7 +36,8 @@ class Cluster:
         if self._keeper is not None:
             raise ClusterError("the cluster is already running")
         self._owner = Owner()
-        # Make the keeper import the same zetcd, and enable assertions, without which members refuse to run.
+        # Make sure that the keeper imports the same copy of zetcd. Also enable assertions, since members refuse to run
+        # without them.
         variables = {"PYTHONPATH": os.pathsep.join(map(str, sys.path)), "PYTHONOPTIMIZE": ""}
         self._keeper = subprocess.Popen(  # noqa: S603 - our own module
             [sys.executable, "-Pm", "zetcd.testing.keeper", str(self._size), str(os.getpid())],
@@ -66,16 +67,16 @@ class Cluster:
 
     @property
     def endpoints(self) -> str:
-        """The ``tcp://`` endpoints, separated by commas."""
+        """A comma-separated list of the ``tcp://`` endpoints."""
         return ",".join(each.endpoint for each in self.members)
 
     @property
     def http_endpoints(self) -> str:
-        """The endpoints of the etcd API, separated by commas."""
+        """A comma-separated list of the etcd API endpoints."""
         return ",".join(each.http_endpoint for each in self.members)
 
     def client(self) -> Client:
-        """Return a new client with the endpoints of all members. The caller must close it."""
+        """Return a new client configured with every member's endpoint. The caller must close it."""
         return Client(self.endpoints, timeout=_CLIENT_SECONDS)
 
     def leader(self) -> Member:
@@ -89,19 +90,22 @@ class Cluster:
         return leader
 
     def kill(self, member: Member) -> None:
-        """End all processes of a member with SIGKILL."""
+        """Kill all of a member's processes with SIGKILL."""
         self._ask("kill", self._name_of(member))
 
     def restart(self, member: Member) -> None:
-        """Restart a member with its existing data. If a quorum is running, wait until the member is ready."""
+        """Restart a member with its existing data.
+
+        If a majority of members are then running, wait for the restarted member to become ready.
+        """
         self._ask("restart", self._name_of(member))
 
     def pause(self, member: Member) -> None:
-        """Freeze a member with SIGSTOP: its connections stay open, and it answers nothing."""
+        """Suspend a member with SIGSTOP. Its connections remain open, but it stops responding."""
         self._ask("pause", self._name_of(member))
 
     def resume(self, member: Member) -> None:
-        """Let a paused member continue."""
+        """Resume a paused member."""
         self._ask("resume", self._name_of(member))
 
     def _name_of(self, member: Member) -> str:
@@ -123,7 +127,9 @@ class Cluster:
             keeper.stdin.flush()
             line = keeper.stdout.readline()
         if not line:
-            raise ClusterError(f"the cluster exited with code {keeper.wait()}; see standard error")
+            raise ClusterError(
+                f"the cluster exited with code {keeper.wait()}; see stderr for details"
+            )
         reply = msgspec.json.decode(line, type=Reply)
         if reply.error:
             raise ClusterError(reply.error)

@@ -12,7 +12,7 @@ from zetcd.testing.cluster import Cluster
 
 @pytest.fixture
 def zetcd_cluster(request: pytest.FixtureRequest) -> Iterator[Cluster]:
-    """Start a new cluster for this test. It has one member, unless an indirect parameter sets the size."""
+    """Start a fresh cluster for the test. Use indirect parametrization to get more than one member."""
     with Cluster(getattr(request, "param", 1)) as cluster:
         yield cluster
 

@@ -1,7 +1,7 @@
-"""The process that owns the members of a test cluster, and removes them when the test process has ended.
+"""The helper process that runs a test cluster's members and cleans them up when the test process exits.
 
-Its arguments are the number of members and the id of the test process.
-It watches that id rather than the end of its input, which a forked child of the test may keep open.
+The keeper takes the number of members and the pid of the test process as arguments. It monitors this pid instead of
+relying on EOF on stdin, because a child forked by the test could hold the pipe open.
 """
 
 from __future__ import annotations
@@ -33,12 +33,12 @@ from zetcd.supervision.node_status import NodeStatus
 from zetcd.supervision.status_query import ask
 from zetcd.testing.messages import ClusterError, Command, Member, Reply
 
-#: The longest wait for a start or an election.
+#: How long to wait for a member to start or for a leader to be elected.
 _PATIENCE_SECONDS: Final = 60.0
 _POLL_SECONDS: Final = 0.02
 #: How often an idle keeper checks that the test process still exists.
 _IDLE_SECONDS: Final = 0.2
-#: The time that a member has to report its status.
+#: The timeout for a member's status response.
 _ASK_SECONDS: Final = 0.3
 _LOG_TAIL_CHARACTERS: Final = 2_000
 
@@ -47,13 +47,13 @@ class Keeper:
     """Executes the commands of a test process."""
 
     def __init__(self, nodes: list[LocalNode], is_ending: Callable[[], bool]) -> None:
-        """Take ownership of ``nodes``. The process exits if ``is_ending`` becomes true during a wait."""
+        """Take ownership of ``nodes``. The keeper exits if ``is_ending`` returns True while it is waiting."""
         self._nodes = {each.config.name: each for each in nodes}
         self._paused: set[str] = set()
         self._is_ending = is_ending
 
     def serve(self, signals: int) -> None:
-        """Answer commands until the test process exits, or tells the keeper to exit."""
+        """Process commands until the test process exits or signals the keeper to stop."""
         while not self._is_ending():
             if sys.stdin in select.select([sys.stdin, signals], [], [], _IDLE_SECONDS)[0]:
                 line = sys.stdin.readline()
@@ -87,12 +87,14 @@ class Keeper:
             node.start(ACTORS, node.log_file)
         if self._has_quorum():
             for node in nodes:
-                self._wait([node], _is_ready, f"{node.config.name} was not ready")
+                self._wait([node], _is_ready, f"{node.config.name} did not become ready")
         return nodes
 
     def _leader(self) -> LocalNode:
         if not self._has_quorum():
-            raise ClusterError("there is no leader, because most members are killed or paused")
+            raise ClusterError(
+                "there is no leader because a majority of members have been killed or paused"
+            )
         return self._wait(
             self._active(), lambda status: status.role == "leader", "no leader was elected"
         )
@@ -128,7 +130,7 @@ def _is_ready(status: NodeStatus) -> bool:
 
 def _error(node: LocalNode, text: str) -> ClusterError:
     log = node.log_file.read_text(errors="replace")[-_LOG_TAIL_CHARACTERS:]
-    return ClusterError(f"{text}. The log of {node.config.name} ends with:\n{log}")
+    return ClusterError(f"{text}. Last log lines from {node.config.name}:\n{log}")
 
 
 def _member(node: LocalNode) -> Member:
@@ -138,7 +140,7 @@ def _member(node: LocalNode) -> Member:
 
 
 def _signal(node: LocalNode, number: signal.Signals) -> list[psutil.Process]:
-    """Send a signal to all processes of a member, and return those processes."""
+    """Send a signal to all of a member's processes and return them."""
     if not node.pid:
         return []
     supervisor = psutil.Process(node.pid)
@@ -151,7 +153,7 @@ def _signal(node: LocalNode, number: signal.Signals) -> list[psutil.Process]:
 
 def _kill(node: LocalNode) -> None:
     """Kill a member, and wait until its files and ports are closed."""
-    # Stop the member first, so that it cannot fork a process that SIGKILL would miss.
+    # Suspend the member first, so that it cannot fork a process that SIGKILL would miss.
     _signal(node, signal.SIGSTOP)
     deadline = time.monotonic() + _PATIENCE_SECONDS
     for each in _signal(node, signal.SIGKILL):
@@ -164,7 +166,7 @@ def _kill(node: LocalNode) -> None:
 
 
 def _remove(node: LocalNode) -> None:
-    """Kill a member and remove its sockets, which are outside its data directory if that path is long."""
+    """Kill a member and remove its sockets, which are stored elsewhere if the data directory path is long."""
     _kill(node)
     shutil.rmtree(
         used_spare_runtime_dir(node.config) or node.config.runtime_dir, ignore_errors=True
@@ -172,9 +174,10 @@ def _remove(node: LocalNode) -> None:
 
 
 def _reserve_address(stack: contextlib.ExitStack) -> str:
-    """Return a free address, which stays reserved even while its member is down.
+    """Reserve a free address for a member. The reservation lasts even while the member is down.
 
-    The socket is bound and does not listen. So the member can bind the port, but the kernel gives it to nobody else.
+    The port is held by a socket that is bound but not listening. This lets the member bind to the port while preventing
+    the kernel from assigning it to another process.
     """
     holder = stack.enter_context(socket.socket())
     holder.bind(("127.0.0.1", 0))

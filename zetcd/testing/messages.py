@@ -1,4 +1,4 @@
-"""The messages between a test process and the keeper process that runs its cluster."""
+"""Defines the messages exchanged between a test process and the keeper process that runs its cluster."""
 
 from __future__ import annotations
 
@@ -10,18 +10,18 @@ Action = Literal["start", "leader", "kill", "restart", "pause", "resume"]
 
 
 class ClusterError(RuntimeError):
-    """A test cluster could not do what was asked."""
+    """Raised when an operation on a test cluster fails."""
 
 
 class Member(msgspec.Struct, frozen=True):
-    """One member of a test cluster; its endpoints stay the same when it is restarted."""
+    """A member of a test cluster. Its endpoints do not change across restarts."""
 
     name: str
     #: The ``tcp://`` endpoint of the native protocol.
     endpoint: str
     #: The ``http://`` endpoint of the etcd API.
     http_endpoint: str
-    #: The path of the member's log, which is removed with the cluster.
+    #: The path to the member's log file. The file is deleted when the cluster is torn down.
     log_file: str
 
 
@@ -29,12 +29,12 @@ class Command(msgspec.Struct, frozen=True):
     """A request to the keeper."""
 
     action: Action
-    #: The name of the member, for the actions that concern one.
+    #: The name of the target member, if the action applies to a single member.
     name: str = ""
 
 
 class Reply(msgspec.Struct, frozen=True):
-    """The members that a command asked for, or the reason why it failed."""
+    """The keeper's response to a command, containing either the requested members or an error message."""
 
     members: tuple[Member, ...] = ()
     error: str = ""

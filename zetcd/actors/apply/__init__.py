@@ -1,6 +1,6 @@
-"""The jobs that the apply actor runs in addition to executing entries.
+"""The tasks that the apply actor performs besides applying log entries.
 
-`store_opening` finds the store to start with. `parts` connects the responses, leases, member table and standby
-duties to the actor's loop. `store_upkeep` coordinates the background work on the store, which runs in short slices
-(`pace`) so that no write waits for long.
+The `store_opening` module selects the store to use at startup. The `parts` module plugs the handling of responses,
+leases, the member table and standby clusters into the actor's event loop. The `store_upkeep` module coordinates
+background work on the store, which runs in short slices (see `pace`) so that writes are never delayed for long.
 """

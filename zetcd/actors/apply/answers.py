@@ -1,4 +1,4 @@
-"""Sends the outcome of a commit to the gateways and the watch actor: results, events and applied indexes."""
+"""Sends results, events and applied indexes to the gateways and the watch actor after each commit."""
 
 from __future__ import annotations
 
@@ -23,23 +23,23 @@ from zetcd.runtime.mailbox import Address, Mailbox
 
 
 class Answers:
-    """Tracks the responses that the apply actor owes to other processes."""
+    """Tracks the responses that the apply actor has yet to send to other processes."""
 
     def __init__(self, config: Config, mailbox: Mailbox, applier: Applier) -> None:
         self._config = config
         self._mailbox = mailbox
         self._applier = applier
-        #: The gateways that wait for an index to be applied, as pairs of index and gateway.
+        #: An (index, gateway) pair for each gateway that is waiting for an index to be applied.
         self.waits: list[tuple[Index, Address]] = []
-        #: Results held back until history has been removed (physical compaction).
+        #: Results that are deferred until the compacted history has been physically removed.
         self._held: list[ResultsDue] = []
-        #: The gateways that wait for the defragmentation to finish, each with its request id.
+        #: A (gateway, request id) pair for each request that is waiting for defragmentation to finish.
         self.defragment_waits: list[tuple[Address, int]] = []
-        #: Whether there are watchers, in which case every change is sent to the watch actor.
+        #: Whether this member has any watchers. If so, every change is sent to the watch actor.
         self._is_watched = False
 
     def watch_started(self) -> None:
-        """Notify a new watch actor that the store is valid and may be opened."""
+        """Notify a newly started watch actor that the store is valid and can be opened."""
         self._is_watched = False
         self._send_events(())
 
@@ -50,7 +50,7 @@ class Answers:
             self._send_events(())
 
     def gateway_started(self, gateway: Address) -> None:
-        """Forget the indexes that the gateway's previous incarnation waited for."""
+        """Discard the wait requests that a gateway made before it restarted."""
         self.waits = [wait for wait in self.waits if wait[1] != gateway]
 
     def digest(self, query: DigestQuery) -> None:
@@ -60,7 +60,7 @@ class Answers:
     def committed(self, output: ApplyOutput) -> bool:
         """Send a transaction's events and results.
 
-        Return whether any results are held back until a compaction finishes.
+        Return True if any results have been deferred until a compaction finishes.
         """
         if self._is_watched and (output.counts.events or output.compactions):
             self._send_events(output.revisions)
@@ -81,7 +81,7 @@ class Answers:
         self._mailbox.send(WATCH, batch)
 
     def _send_results(self, due: ResultsDue) -> None:
-        """Answer the gateway that proposed the batch. Other actors see their results in the store."""
+        """Send the results to the gateway that proposed the batch. Other actors read theirs from the store."""
         if due.origin.role in GATEWAY_ROLES:
             self.send_to_origin(due.origin, due.results)
 
@@ -97,7 +97,7 @@ class Answers:
             self._mailbox.send(each, message)
 
     def answer_waits(self) -> None:
-        """Answer the gateways that are waiting for an index that has now been applied."""
+        """Notify the gateways that are waiting for an index that has now been applied."""
         applied = self._applier.state.consistent_index
         still: list[tuple[Index, Address]] = []
         for wait in self.waits:
@@ -108,21 +108,21 @@ class Answers:
         self.waits = still
 
     def compacted(self) -> None:
-        """Release the results that waited for the end of a compaction."""
+        """Send the results that were deferred until the compaction finished."""
         held, self._held = self._held, []
         for due in held:
             self._send_results(due)
 
     def defragmented(self, failure: str) -> None:
-        """Tell the readers about the store's new file, if there is one, and then answer the waiting gateways.
+        """Notify the readers if the store file was replaced, then respond to the waiting gateways.
 
         Raises:
-            RequestTooManyRequests: a reader cannot be notified, and would keep reading the old store.
+            RequestTooManyRequests: a reader could not be notified and would keep reading the old store.
         """
         readers = () if failure else (WATCH, SNAPSHOT, *gateway_addresses(self._config))
         for each in readers:
             if self._mailbox.incarnation_of(each) and not self._mailbox.send(each, StoreReplaced()):
-                raise RequestTooManyRequests(f"{each} does not accept messages")
+                raise RequestTooManyRequests(f"{each} is not accepting messages")
         waits, self.defragment_waits = self.defragment_waits, []
         for gateway, request_id in waits:
             self._mailbox.send(gateway, Defragmented(request_id, failure))

@@ -1,7 +1,8 @@
 """Runs compaction, defragmentation and key counting in slices, between the apply actor's batches.
 
-Background work normally yields to writers, and is throttled under CPU pressure. If it falls behind, writers must wait
-for it (`holds_writers_back`). Otherwise history would grow faster than it is removed, until the quota stops all writes.
+Background work normally yields to writes and is throttled under CPU pressure. If it falls too far behind, writes have
+to wait for it (see `holds_writers_back`). Otherwise, history would accumulate faster than it can be removed, and the
+store would eventually reach its quota and reject all writes.
 """
 
 from __future__ import annotations
@@ -23,15 +24,16 @@ from zetcd.messages.cluster import AlarmType
 from zetcd.runtime.clock import Clock
 from zetcd.runtime.lmdb.defragmentation import SLICE_PAIRS_MAX
 
-#: A compaction slice removes at most twice as many changes as the previous one, plus this number. Otherwise slices
-#: would grow while there is nothing to remove, and then take 20 ms on reaching old history.
+#: A compaction slice removes at most twice as many changes as the previous slice, plus this constant. Without this cap,
+#: the slice size would grow while there is nothing to remove, and a slice would then take 20 ms once it reached old
+#: history.
 _REMOVED_MIN: Final = 32
-#: The maximum number of deletions per batch that are added to the compaction's backlog. Each deleted key was already
-#: counted when it was put.
+#: The maximum number of deletions per batch that count toward the compaction backlog. Each deleted key has already been
+#: counted once, when it was written.
 _DELETES_OWED_MAX: Final = 4_096
-#: The pause between slices while keys are counted. Counting a million keys takes a few seconds.
+#: The pause between slices while counting keys. Counting a million keys takes a few seconds.
 _KEY_COUNT_INTERVAL_SECONDS: Final = 0.01
-#: The interval between progress lines while a large store's keys are counted.
+#: How often to log progress while counting the keys in a large store.
 _KEY_COUNT_LOG_SECONDS: Final = 5.0
 _NEVER: Final = float("inf")
 
@@ -50,31 +52,31 @@ class Store(Backend, Protocol):
     def defragment_step(self, pairs_max: int) -> str | None:
         """Copy the next slice of key-value pairs.
 
-        Return None if more remain, "" once the file has been replaced, or else the reason for the failure.
+        Return None if there are more pairs to copy, "" once the file has been replaced, or an error message on failure.
         """
 
     def release_memory(self) -> None:
-        """Free the memory that a large transaction left allocated. No transaction may be open."""
+        """Free the memory left over from a large transaction. There must be no open transaction."""
 
     def reader_check(self) -> int:
-        """Release the slots of dead readers, and return how many there were."""
+        """Release the reader slots of dead processes, and return the number released."""
 
     def open_reads(self) -> int:
-        """Return how many read transactions are open, in all processes."""
+        """Return the number of open read transactions across all processes."""
         ...
 
     def sync(self) -> None:
-        """Make everything durable."""
+        """Flush all changes to disk."""
 
     def observe_commits(self, observe: Callable[[float], None]) -> None:
         """Call ``observe`` with the duration of each commit, in seconds."""
 
     def close(self) -> None:
-        """Close the store; no transaction may be open."""
+        """Close the store. There must be no open transaction."""
 
 
 class BackgroundWork:
-    """The background work of one apply actor."""
+    """Schedules and runs the apply actor's background tasks."""
 
     def __init__(  # noqa: PLR0913 - what it works on, and whom it informs
         self,
@@ -87,7 +89,7 @@ class BackgroundWork:
         on_compacted: Callable[[], None],
         on_defragmented: Callable[[str], None],
     ) -> None:
-        """``on_defragmented`` receives the reason for a failure, or an empty string on success."""
+        """``on_defragmented`` is called with an error message, or with an empty string on success."""
         self._clock = clock
         self._backend = backend
         self._applier = applier
@@ -98,15 +100,15 @@ class BackgroundWork:
         self.compaction_pace = Pace(config.compaction_batch_limit, config.compaction_sleep_interval)
         self.copy_pace = Pace(SLICE_PAIRS_MAX)
         self._cpu_pressure = CpuPressure(clock)
-        #: The number of changes that the previous compaction slice removed.
+        #: The number of changes removed by the previous compaction slice.
         self._removed_last = 0
         #: The start time of the current compaction.
         self._compaction_began = _NEVER
-        #: A defragmentation starts copying once the compaction has passed this revision.
+        #: Defragmentation does not start copying until compaction has passed this revision.
         self._copy_after = 0
-        #: When the next slice of keys is due to be counted.
+        #: The time at which to count the next slice of keys.
         self._next_key_count = 0.0
-        #: When the progress of key counting is next logged.
+        #: The time of the next log message about key counting progress.
         self._next_key_count_log = 0.0
 
     @property
@@ -123,11 +125,11 @@ class BackgroundWork:
         if self._applier.is_compacting:
             self.compaction_pace.did_batch(changes, size)
         if self._backend.is_defragmenting:
-            # Each change adds two rows to copy: its record and its index entry.
+            # Each change adds two rows that must be copied: the record itself and its index entry.
             self.copy_pace.did_batch(2 * changes, size)
 
     def advance(self, now: float) -> None:
-        """Do one slice of each task that is due."""
+        """Run one slice of each task that is due."""
         if self._applier.is_history_held:
             self._review_hold(now)
         if self._applier.is_compacting and now >= self.compaction_pace.wake_at():
@@ -138,15 +140,15 @@ class BackgroundWork:
             self._count_keys(now)
 
     def _review_hold(self, now: float) -> None:
-        """Release a reader's hold on history during a defragmentation or a NOSPACE alarm.
+        """Stop retaining history for a reader if a defragmentation is running or a NOSPACE alarm is active.
 
-        The reader must then start over.
+        A reader whose history is no longer retained has to start over.
         """
         applier = self._applier
         if self._backend.is_defragmenting or applier.alarms.listed(AlarmType.NOSPACE):
             applier.hold_history(None)
         elif applier.is_compacting:
-            # The reader waits for the compaction to finish.
+            # The reader is waiting for the compaction to finish.
             self.compaction_pace.hurry_from(now)
 
     def wake_at(self) -> float:
@@ -158,7 +160,7 @@ class BackgroundWork:
         return due
 
     def begin_defragmentation(self) -> None:
-        """Start a defragmentation. No other one may be running."""
+        """Start a defragmentation. There must not be one in progress already."""
         self._copy_after = self._applier.state.compact_revision
         self._metrics.defragmentation_began(self._clock.now())
         try:
@@ -167,7 +169,7 @@ class BackgroundWork:
             self._end_defragmentation(str(error))
 
     def abort_defragmentation(self) -> None:
-        """End a defragmentation that the store has cancelled, without waiting for its next slice."""
+        """Clean up after the store cancels a defragmentation, without waiting for the next slice."""
         failure = self._backend.defragment_step(1)
         assert failure
         self._end_defragmentation(failure)
@@ -176,7 +178,7 @@ class BackgroundWork:
         """Remove a slice of old history."""
         self._compaction_began = min(self._compaction_began, now)
         if self._applier.alarms.listed(AlarmType.NOSPACE):
-            # Writes are refused until this frees space, so do not pause.
+            # Writes are rejected until compaction frees up space, so do not pause between slices.
             pace.hurry_from(now)
         began = self._clock.worked()
         records_max = min(pace.size, self._records_max)
@@ -194,8 +196,8 @@ class BackgroundWork:
         """Copy the next slice of the store into the new file."""
         applier = self._applier
         if applier.is_compacting and applier.state.compact_next_main <= self._copy_after:
-            # Finish the pending compaction first, so that old history takes no space in the new file. The copy does not
-            # wait for later compactions.
+            # Finish the pending compaction first, so that old history does not take up space in the new file.
+            # Compactions requested later do not delay the copy.
             self._compact(self.copy_pace, now)
             return
         began = self._clock.worked()
@@ -217,7 +219,7 @@ class BackgroundWork:
         self._on_defragmented(failure)
 
     def _did_slice(self, task: str, pace: Pace, began: float) -> None:
-        """Schedule the next slice. ``began`` is the thread's CPU time at the start of the finished slice."""
+        """Schedule the next slice. ``began`` is the thread's CPU time when the previous slice started."""
         seconds = self._clock.worked() - began
         pace.did_slice(self._clock.now(), seconds, self._cpu_pressure.pause_ratio())
         self._metrics.did_slice(task, seconds)

@@ -1,8 +1,8 @@
 """Records the index of a slow or failing log entry in a file, in case that entry crashes the apply actor.
 
-The supervisor reads the file to count the attempts at one entry, and to name that entry. The next apply process reads
-the file too, and executes the entry without building its responses, which may have exhausted the memory. Nothing else
-depends on the file.
+The supervisor reads the marker file to identify the entry and count the attempts to apply it. After a restart, the
+apply actor also reads the file, and applies the marked entry without building responses, in case they caused it to run
+out of memory. Nothing else depends on the file.
 """
 
 from __future__ import annotations
@@ -14,13 +14,13 @@ from zetcd.common.scalars import Index
 
 
 class EntryMark:
-    """The file that holds the entry's index.
+    """A marker file that contains the index of a slow or failing log entry.
 
-    It is in the node's memory directory if there is one, or else in the runtime directory.
+    The file is stored in the node's memory directory if there is one, and in the runtime directory otherwise.
     """
 
     def __init__(self, directory: str) -> None:
-        """Locate the file without accessing it."""
+        """Determine the file's path without accessing the file."""
         self._path = Path(directory) / "apply-entry"
 
     def read(self) -> Index:

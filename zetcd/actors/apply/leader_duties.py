@@ -1,4 +1,4 @@
-"""The apply actor's duties on the leader: expiring leases, answering lease queries and creating the token key."""
+"""The apply actor's leader-only tasks: expiring leases, serving lease queries and creating the token key."""
 
 from __future__ import annotations
 
@@ -16,7 +16,7 @@ from zetcd.messages.lease import LeaseCheckpointRequest
 from zetcd.messages.node import LeaderInfo, Role
 from zetcd.runtime.mailbox import Mailbox
 
-#: Size of the key that signs tokens; it matches the size of the hash.
+#: The size of the token signing key, chosen to match the hash size.
 _TOKEN_KEY_BYTES: Final = 32
 
 
@@ -37,7 +37,7 @@ class LeaderDuties:
         self._proposer = proposer
         self.queries = LeaseQueries(applier, backend)
         self.info = LeaderInfo(0, 0, Role.FOLLOWER)
-        #: When `propose` is due.
+        #: The time at which `propose` should next be called.
         self.propose_at = 0.0
         settings = config.apply
         expire_max = int(settings.lease_revokes_per_second_max * settings.lease_expiry_interval)
@@ -50,7 +50,7 @@ class LeaderDuties:
         self._applier.lessor.demote()
 
     def leader_changed(self, info: LeaderInfo, now: float) -> None:
-        """Start or stop tracking lease expiry, depending on whether this member leads."""
+        """Start or stop tracking lease expiry, depending on whether this member is the leader."""
         was_primary, lessor = self._applier.lessor.is_primary, self._applier.lessor
         is_new_term = info.term != self.info.term
         self.info = info
@@ -61,7 +61,10 @@ class LeaderDuties:
             lessor.promote(now, self._config.election_timeout / 1000)
 
     def answer(self, now: float, backlog: Backlog | None = None) -> None:
-        """Answer the lease queries that are ready. ``backlog`` describes the work queued behind a long entry."""
+        """Respond to the lease queries that are ready.
+
+        ``backlog`` describes the work that is queued behind a long-running entry.
+        """
         ready = self.queries.ready(self.info, now, backlog)
         for answer in ready.answers:
             self._mailbox.send(RAFT, answer)
@@ -69,14 +72,14 @@ class LeaderDuties:
             self._proposer.propose(LeaseCheckpointRequest(ready.checkpoints, self.info.term))
 
     def propose(self, now: float) -> None:
-        """Propose the lease expiries and lease checkpoints that are due, and a token key if there is none."""
+        """Propose any lease expirations and lease checkpoints that are due, and a token key if none exists yet."""
         applier = self._applier
         if applier.lessor.start_more():
             self.propose_at = now
             return
         self.propose_at = now + self._config.apply.lease_expiry_interval
         if applier.state.applied_term < self.info.term:
-            # An unapplied entry from a former leader may still extend a lease.
+            # An entry from a previous leader that has not been applied yet could still extend a lease.
             return
         proposals = lease_proposals(
             applier.lessor, term=self.info.term, now=now, limits=self._limits

@@ -1,4 +1,4 @@
-"""Logs changes to alarms, users, roles and limits on every member, using etcd's messages."""
+"""Logs changes to alarms, users, roles and limits on every member, using the same messages as etcd."""
 
 from __future__ import annotations
 
@@ -47,16 +47,16 @@ _WORDS: Final[dict[type[Message], str]] = {
 
 
 class AlarmLog:
-    """Logs when an alarm is raised or disarmed, including which resource was full. Every member does this."""
+    """Logs on every member when an alarm is raised or disarmed, including which resource ran out of space."""
 
     def __init__(self, config: Config, backend: Backend, alarms: tuple[AlarmMember, ...]) -> None:
-        """Start with the active ``alarms``, without logging them."""
+        """Record the ``alarms`` that are already active, without logging them."""
         self._quota_bytes = config.quota_bytes() or 0
         self._backend = backend
         self._alarms = alarms
 
     def note(self, alarms: tuple[AlarmMember, ...]) -> None:
-        """Log the alarms that have changed, with etcd's messages."""
+        """Log any alarms that were raised or disarmed, using the same messages as etcd."""
         if alarms == self._alarms:
             return
         log = structlog.get_logger()
@@ -69,7 +69,7 @@ class AlarmLog:
                 log.info("alarm disarmed", **_fields(each))
 
     def _room(self, alarm: AlarmMember) -> dict[str, int]:
-        """Return the store's quota and usage, if the alarm concerns this member's store."""
+        """Return the store's quota and usage for a NOSPACE alarm, or an empty dict for any other alarm."""
         if alarm.alarm is not AlarmType.NOSPACE:
             return {}
         size = self._backend.size()
@@ -85,7 +85,7 @@ def _fields(alarm: AlarmMember) -> dict[str, str]:
 
 
 def say_auth_changes(changes: Sequence[AuthChanging]) -> None:
-    """Log each change of users, roles and limits, without its secrets."""
+    """Log each change to users, roles and limits, omitting any secrets."""
     log = structlog.get_logger()
     for each in changes:
         log.info(_WORDS[type(each.request)], request=request_text(each.request), by=each.by)

@@ -1,4 +1,4 @@
-"""Tracks transactions that take several slices, and records any entry that may crash the apply actor."""
+"""Tracks long-running transactions, and records any entry that might crash the apply actor."""
 
 from __future__ import annotations
 
@@ -15,34 +15,37 @@ from zetcd.core.apply.backlog import Backlog
 from zetcd.core.apply.encrypted_entries import decrypted
 from zetcd.messages.raft import LogEntry
 
-#: An entry counts as long after this many pauses. An ordinary batch pauses at most once.
+#: An entry is considered long-running once it has paused this many times. A normal batch pauses at most once.
 _LONG_PAUSES: Final = 4
-#: After this many pauses, LMDB may hold enough memory to be worth releasing.
+#: Once a transaction has paused this many times, LMDB may have allocated enough memory to be worth freeing.
 _LARGE_PAUSES: Final = 32
 _LOG_SECONDS: Final = 5.0
 
 
 class Interrupted(Exception):
-    """Raised if the member stops during a long entry, which is discarded and executed again at the next start."""
+    """Raised if the member shuts down while applying a long-running entry.
+
+    The entry's changes are discarded, and it is applied again at the next startup.
+    """
 
 
 class LongEntry:
-    """Tracks the open transaction across its pauses."""
+    """Tracks the progress of the open transaction as it pauses and resumes."""
 
     def __init__(
         self, applier: Applier, mark: EntryMark, keys: EncryptionKeys | None, timeout_seconds: float
     ) -> None:
-        """Read the `EntryMark` of an earlier process. ``timeout_seconds`` is the gateways' request timeout."""
+        """Read the `EntryMark` left by a previous process. ``timeout_seconds`` is the gateways' request timeout."""
         self._timeout_seconds = timeout_seconds
         self._applier = applier
         self._mark = mark
         self._keys = keys
         self._marked: Index = mark.read()
         applier.failed_before = self._marked
-        #: The decrypted entries of the open transaction.
+        #: The decrypted entries that are being applied in the open transaction.
         self.entries: Sequence[LogEntry] = ()
         self.pauses = 0
-        #: Time from the first pause to the last one.
+        #: The time elapsed between the transaction's first pause and its most recent one.
         self.seconds = 0.0
         self._began = 0.0
         self._next_log = 0.0
@@ -51,7 +54,7 @@ class LongEntry:
 
     @property
     def is_long(self) -> bool:
-        """Whether the entry has taken several slices."""
+        """Whether the entry has been running for several time slices."""
         return self.pauses >= _LONG_PAUSES
 
     @property
@@ -62,7 +65,7 @@ class LongEntry:
     def paused(self, now: float) -> bool:
         """Record a pause, and log progress periodically.
 
-        Return True if this is the pause at which the entry starts to count as long.
+        Return True if the entry has just crossed the threshold for being considered long-running.
         """
         self.pauses += 1
         if self.pauses == 1:
@@ -83,7 +86,7 @@ class LongEntry:
         return self.pauses == _LONG_PAUSES
 
     def backlog(self, queued: Sequence[LogEntry]) -> Backlog:
-        """Return how the open transaction and the ``queued`` entries may affect leases."""
+        """Return a summary of how the open transaction and the ``queued`` entries could affect leases."""
         if self._backlog is None:
             self._backlog = Backlog(self._applier.state.consistent_index)
             self._backlog.add([it for it in self.entries if it.index >= self._applier.executing])
@@ -93,7 +96,7 @@ class LongEntry:
         return self._backlog
 
     def failed(self, error: Exception) -> None:
-        """Record the entry that this process was executing when it failed, if any."""
+        """Record which entry, if any, was being applied when this process failed."""
         if self._applier.executing:
             self._mark_entry()
             structlog.get_logger().error(

@@ -1,4 +1,4 @@
-"""Distributes the member table, publishes this member's details, and raises the cluster's version."""
+"""Distributes the member table, publishes this member's details, and upgrades the cluster's version."""
 
 from __future__ import annotations
 
@@ -22,7 +22,7 @@ from zetcd.messages.cluster import ClusterVersionRequest, Member
 from zetcd.messages.node import MemberTable, MemberVersion, Requirement, RunningVersions
 from zetcd.runtime.mailbox import Mailbox
 
-#: A proposal that raises the cluster's version may be lost; it is repeated after this time.
+#: How long to wait before proposing a cluster version upgrade again, in case the proposal was lost.
 _UPGRADE_RETRY_SECONDS: Final = 1.0
 
 
@@ -50,7 +50,7 @@ class Members:
         encryption: StoreEncryption | None,
         keys: EncryptionKeys | None,
     ) -> None:
-        """Start from the store's member table."""
+        """Initialize from the member table in the store."""
         self._config = config
         self._mailbox = mailbox
         self._applier = applier
@@ -60,7 +60,7 @@ class Members:
         self._is_leader = False
         self._version = applier.version.current
         self._upgrade: ClusterVersionRequest | None = None
-        #: When `upgrade` is to be called.
+        #: The time at which `upgrade` should next be called.
         self.upgrade_at = float("inf")
         self.publication = Publication(own_member(config), () if keys is None else keys.ids)
         self.changed(is_caught_up=False)
@@ -83,7 +83,7 @@ class Members:
         )
 
     def send_table(self) -> None:
-        """Send the table to the actors that need it."""
+        """Send the member table to the actors that use it."""
         table = self.table()
         for each in (RAFT, SNAPSHOT, *gateway_addresses(self._config)):
             self._mailbox.send(each, table)
@@ -98,13 +98,13 @@ class Members:
             )
 
     def leader_changed(self, *, has_leader: bool, is_leader: bool) -> None:
-        """Record a leader change, after which earlier proposals may be lost."""
+        """Handle a leader change, which may have caused pending proposals to be lost."""
         self.publication.leader_changed(has_leader=has_leader)
         self._is_leader = is_leader
         self._plan_upgrade(self.table())
 
     def _plan_upgrade(self, table: MemberTable) -> None:
-        """Schedule the version upgrade on the leader, or on any member that has seen a rollback."""
+        """Schedule the version upgrade if this member is the leader or has detected a rollback."""
         was_rolled_back = self._applier.version.was_rolled_back
         due = due_upgrade(table, was_rolled_back=was_rolled_back)
         due = due if self._is_leader or was_rolled_back else None
@@ -113,7 +113,7 @@ class Members:
             self.upgrade_at = float("inf") if due is None else float("-inf")
 
     def upgrade(self, now: float) -> None:
-        """Propose raising the cluster's version to that of this release."""
+        """Propose upgrading the cluster's version to match this release."""
         self.upgrade_at = now + _UPGRADE_RETRY_SECONDS
         if self._upgrade is not None:
             log_version = self._upgrade.log_version
@@ -121,7 +121,7 @@ class Members:
             self._proposer.propose(self._upgrade, needs)
 
     def note_running(self, running: RunningVersions) -> None:
-        """Record the versions that members are running, and propose corrections to outdated published versions."""
+        """Record which version each member is running, and propose updates if the published versions are stale."""
         applier, before, self._running = self._applier, self.table(), running.versions
         if self.table() != before:
             self.send_table()
@@ -129,7 +129,7 @@ class Members:
             self._proposer.propose(request)
 
     def changed(self, *, is_caught_up: bool) -> None:
-        """Check this member's published details and the shared encryption key against a new member table."""
+        """Recheck this member's published details and the shared encryption key after the member table changes."""
         applier = self._applier
         own = applier.abilities_of(self.publication.wanted.id)
         self.publication.members_changed(applier.members, applier.outdated, own.encryption_keys)
@@ -142,7 +142,7 @@ class Members:
         self._proposer.propose(self.publication.request())
 
     def log_published(self) -> None:
-        """Log etcd's message for a published member, because tools wait for that line."""
+        """Log the same "published local member" message as etcd, because some tools wait for it."""
         member = self.publication.wanted
         structlog.get_logger().info(
             "published local member to cluster through raft",

@@ -14,7 +14,7 @@ from zetcd.telemetry.metrics import Histogram, histogram_sample, sample
 _BATCH_SECONDS = "zetcd_apply_batch_duration_seconds"
 _REQUEST_SECONDS = "etcd_server_apply_duration_seconds"
 _DEFRAGMENT_SECONDS = "etcd_disk_backend_defrag_duration_seconds"
-#: etcd's names for the requests that zetcd names differently.
+#: Maps zetcd's request names to etcd's, where the two differ.
 _OPERATIONS: Final = {"Publish": "ClusterMemberAttrSet"}
 _SLICE_SECONDS = "zetcd_apply_slice_duration_seconds"
 _KEYS = "etcd_debugging_mvcc_keys_total"
@@ -28,7 +28,7 @@ def _operation(kind: type[Message]) -> str:
 
 
 class ApplyMetrics:
-    """The counters and histograms of one apply actor."""
+    """The apply actor's counters and histograms."""
 
     def __init__(self) -> None:
         self.requests = 0
@@ -42,7 +42,7 @@ class ApplyMetrics:
         self._slice_seconds: dict[str, Histogram] = {}
         self._defragment_began = 0.0
         self.is_defragmenting = False
-        #: Durations of requests, by type and by whether they succeeded.
+        #: Request durations, keyed by request type and whether the request succeeded.
         self._request_seconds: dict[tuple[type[Message], bool], Histogram] = {}
         self._slow = 0
         self._puts = self._deletes = self._txns = 0
@@ -50,7 +50,7 @@ class ApplyMetrics:
         self._fences = self._fenced = 0
 
     def applied(self, counts: ApplyCounts, seconds: float, *, is_slow: bool) -> None:
-        """Count a batch of entries."""
+        """Update the metrics after a batch of entries has been applied."""
         self.batches += 1
         self._batch_seconds.observe(seconds)
         self._slow += is_slow
@@ -70,7 +70,7 @@ class ApplyMetrics:
         self._fenced += counts.fenced
 
     def did_slice(self, task: str, seconds: float) -> None:
-        """Record the duration of a background slice, which may have delayed a batch."""
+        """Record the duration of a slice of background work, during which batches have to wait."""
         histogram = self._slice_seconds.get(task)
         if histogram is None:
             histogram = self._slice_seconds[task] = Histogram.of(_SLICE_SECONDS)
@@ -81,7 +81,7 @@ class ApplyMetrics:
         self._defragment_began, self.is_defragmenting = now, True
 
     def defragmentation_ended(self, now: float, *, is_success: bool) -> None:
-        """Record the end of a defragmentation. The duration of a failed one is not measured."""
+        """Record the end of a defragmentation, and its duration if it succeeded."""
         self.is_defragmenting = False
         if is_success:
             self._defragment_seconds.observe(now - self._defragment_began)
@@ -96,7 +96,7 @@ class ApplyMetrics:
     def samples(
         self, applier: Applier, size: BackendSize, *, open_reads: int = 0
     ) -> tuple[Figure, ...]:
-        """Return the counters, and the store's current position."""
+        """Return samples for the counters and for the store's current index and revision."""
         state, keys, role = applier.state, applier.key_counts.total, applier.role.record
         return (
             sample("etcd_server_proposals_applied_total", state.consistent_index),

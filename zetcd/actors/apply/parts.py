@@ -1,4 +1,4 @@
-"""Connects the apply actor's auxiliary jobs to their messages and timers."""
+"""Wires up the message handlers and timers for the apply actor's auxiliary tasks."""
 
 from __future__ import annotations
 
@@ -25,7 +25,7 @@ from zetcd.runtime.mailbox import Address, Mailbox
 
 
 def answers_part(answers: Answers, applier: Applier, mailbox: Mailbox) -> Part:
-    """Track the responses that other actors are waiting for."""
+    """Return the part that tracks the responses that other actors are waiting for."""
 
     def started(neighbour: Address) -> None:
         if neighbour == WATCH:
@@ -45,7 +45,10 @@ def answers_part(answers: Answers, applier: Applier, mailbox: Mailbox) -> Part:
 
 
 def standby_part(standby: StandbyDuties, duties: LeaderDuties) -> Part:
-    """Serve the replicator, and confirm cutover holds. This part must handle a leader change before ``duties`` does."""
+    """Return the part that serves the replicator and confirms cutover holds.
+
+    This part must handle a leader change before ``duties`` does.
+    """
 
     def on_leader(info: LeaderInfo) -> None:
         if (info.term, info.leader) != (duties.info.term, duties.info.leader):
@@ -75,7 +78,7 @@ def standby_part(standby: StandbyDuties, duties: LeaderDuties) -> Part:
 
 
 def leases_part(duties: LeaderDuties) -> Part:
-    """Manage the leases while this member is the leader."""
+    """Return the part that manages leases while this member is the leader."""
 
     def started(neighbour: Address) -> None:
         if neighbour == RAFT:
@@ -96,7 +99,7 @@ def leases_part(duties: LeaderDuties) -> Part:
 
 
 def members_part(members: Members, applier: Applier, duties: LeaderDuties) -> Part:
-    """Publish this member's details, and raise the cluster's version."""
+    """Return the part that publishes this member's details and upgrades the cluster's version."""
     publication = members.publication
 
     def on_leader(info: LeaderInfo) -> None:
@@ -121,9 +124,9 @@ def members_part(members: Members, applier: Applier, duties: LeaderDuties) -> Pa
 
 
 def _upgrade_at(members: Members, applier: Applier, duties: LeaderDuties) -> float:
-    """Return when the version upgrade is due.
+    """Return the time at which the version upgrade is due.
 
-    The upgrade waits until all entries that former leaders committed are applied.
+    The upgrade is deferred until all entries committed by previous leaders have been applied.
     """
     due, info = members.upgrade_at, duties.info
     is_in_term = due < NEVER and info.leader != 0 and applier.state.applied_term == info.term

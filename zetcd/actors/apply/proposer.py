@@ -1,4 +1,4 @@
-"""Proposes the apply actor's own requests: lease expiries and checkpoints, member details, and replays."""
+"""Proposes the apply actor's own requests: lease expirations, lease checkpoints, member details and replays."""
 
 from __future__ import annotations
 
@@ -35,8 +35,8 @@ class Proposer:
             self.origin, self._last_batch_id, (request,), is_internal=True, needs=needs
         )
         data: bytes | None = encode(batch)
-        # Encrypt only the requests that hold secrets. Even a member without the key must be able to read the members'
-        # published details.
+        # Encrypt only requests that contain secrets. The details that members publish must be readable even by a member
+        # that does not have the key.
         if self._encryption is not None and type(request) in (AuthEnableRequest, ReplayRequest):
             data = self._encryption.for_log(encode(batch))
         is_sent = data is not None and self._mailbox.send(RAFT, Propose(self._last_batch_id, data))

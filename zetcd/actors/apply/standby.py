@@ -47,19 +47,19 @@ _REQUESTS: Final = UnionDecoder(LocalRequest)
 _Response = ReplayResponse | SwitchResponse
 _RESPONSES: Final = UnionDecoder(_Response)
 _NEEDS: Final = Requirement(LOG_VERSION_STANDBY, first_release_with(LOG_VERSION_STANDBY))
-#: The interval at which the confirmation of a hold is proposed again, in case it was lost.
+#: How often to repeat the proposal that confirms a cutover hold, in case it was lost.
 _CONFIRM_RETRY_SECONDS: Final = 0.2
 #: The maximum number of pending proposals. Proposals whose clients have given up are dropped first.
 _WAITING_MAX: Final = 64
 _REQUESTS_PER_TURN: Final = 8
-#: Overhead of an entry and its frame, in addition to the request.
+#: The number of bytes that the log entry and its frame add to the size of a request.
 _ENTRY_OVERHEAD_BYTES: Final = 4_096
 
 
 class StandbyDuties:
-    """The apply actor's duties for a standby cluster.
+    """Performs the apply actor's standby-related tasks.
 
-    They are inactive until the cluster has a role record or a replicator.
+    The standby tasks are inactive until the cluster has a role record or a replicator.
     """
 
     def __init__(
@@ -83,11 +83,11 @@ class StandbyDuties:
         self._socket: zmq.Socket[bytes] | None = None
         #: Whether the cluster is a standby, has taken part in a cutover, or has a replicator.
         self.is_active = applier.role.record != NO_RECORD
-        #: The waiting clients, by batch id.
+        #: The clients that are waiting for a response, keyed by batch id.
         self._waiting: dict[int, bytes] = {}
-        #: For each gateway, the latest cutover attempt whose hold it has confirmed.
+        #: Maps each gateway to the latest cutover attempt for which it has confirmed the hold.
         self._confirmed: dict[Address, int] = dict.fromkeys(gateway_addresses(config), 0)
-        #: When to propose this member's confirmation of the hold, if it is still missing.
+        #: The time at which to propose this member's confirmation of the cutover hold, if it is still missing.
         self.confirm_at = 0.0
         self._logged = applier.role.record
 
@@ -98,7 +98,7 @@ class StandbyDuties:
         return self._socket
 
     def replicator_present(self, _: ReplicatorPresent) -> None:
-        """Open the local socket even on a primary cluster, because the replicator may have to demote it."""
+        """Enable the local socket even on a primary, because the replicator may have to demote the cluster."""
         self.is_active = True
 
     def bind(self, context: zmq.Context[zmq.Socket[bytes]]) -> None:
@@ -109,7 +109,7 @@ class StandbyDuties:
         socket.bind(f"ipc://{self._config.runtime_dir}/{SOCKET_NAME}")
 
     def advance(self, now: float) -> None:
-        """Answer requests on the local socket, and confirm any pending cutover hold."""
+        """Serve requests on the local socket, and confirm any pending cutover hold."""
         if now >= self.confirm_at:
             self._confirm(now)
         for _ in range(_REQUESTS_PER_TURN):
@@ -119,20 +119,20 @@ class StandbyDuties:
             self._take(frames[0], frames[-1])
 
     def role(self) -> ClusterRole:
-        """Return the cluster's role, as the store records it."""
+        """Return the cluster's role as recorded in the store."""
         record = self._applier.role.record
         return ClusterRole(record.is_standby, record.phase, record.peer)
 
-    # --- the role -----------------------------------------------------------------------------------
+    # --- cluster role -------------------------------------------------------------------------------
 
     def tell(self, gateway: Address) -> None:
-        """Send the role record to a gateway, if there is a record."""
+        """Send the cluster's role record, if any, to a gateway."""
         if self._applier.role.record != NO_RECORD:
             index = self._applier.state.consistent_index
             self._mailbox.send(gateway, RoleChanged(self._applier.role.record, index))
 
     def role_changed(self, now: float) -> None:
-        """React to a new role record. Call this before sending the results of any later entry."""
+        """Handle a change to the role record. Call this before sending the results of any later entry."""
         self.is_active, self.confirm_at = True, min(self.confirm_at, now + _CONFIRM_RETRY_SECONDS)
         self._duties.leader_changed(self._duties.info, now)
         for gateway in self._confirmed:
@@ -150,7 +150,7 @@ class StandbyDuties:
     def gateway_confirmed(self, gateway: Address, attempt: int) -> None:
         """Record that a gateway has confirmed a cutover hold.
 
-        A restarted gateway learns of the hold through its first read index request.
+        A restarted gateway finds out about the cutover hold when it makes its first read index request.
         """
         if attempt > self._confirmed[gateway]:
             self._confirmed[gateway], self.confirm_at = attempt, 0.0
@@ -167,13 +167,13 @@ class StandbyDuties:
             )
             self._proposer.propose(request, _NEEDS)
 
-    # --- the local socket ---------------------------------------------------------------------------
+    # --- local socket -------------------------------------------------------------------------------
 
     def _take(self, client: bytes, body: bytes) -> None:
         try:
             request = _REQUESTS.decode(body)
         except DECODE_ERRORS as error:
-            self._answer(client, self._status(Outcome.REFUSED, f"not a request: {error}"))
+            self._answer(client, self._status(Outcome.REFUSED, f"invalid request: {error}"))
             return
         if type(request) is StandbyQuery:
             status = self._status(wants_leases=request.wants_leases)
@@ -191,19 +191,17 @@ class StandbyDuties:
     def _propose(self, client: bytes, request: StandbyChange, size: int) -> None:
         if size > self._replay_bytes_max:
             reason = (
-                f"a batch of the source's changes has {size} bytes, and raft.peer-frame-bytes-max allows "
-                f"{self._replay_bytes_max}"
+                f"a batch of changes from the source is {size} bytes, but raft.peer-frame-bytes-max allows at "
+                f"most {self._replay_bytes_max}"
             )
             self._answer(client, self._status(Outcome.DIFFERS, reason))
         elif self._applier.version.current.log_version < LOG_VERSION_STANDBY:
-            reason = (
-                f"the cluster's version is not {_NEEDS.release} yet; all members must have started"
-            )
+            reason = f"the cluster's version has not reached {_NEEDS.release} yet; all members must be started first"
             self._answer(client, self._status(Outcome.UNKNOWN, reason))
         elif batch_id := self._proposer.propose(request, _NEEDS):
             self._waiting[batch_id] = client
             if len(self._waiting) > _WAITING_MAX:
-                self._give_up(next(iter(self._waiting)), "too many requests are waiting")
+                self._give_up(next(iter(self._waiting)), "too many pending requests")
         else:
             reason = (
                 "the raft process is not running, or the members have no encryption key in common"
@@ -217,7 +215,7 @@ class StandbyDuties:
         return room - _ENTRY_OVERHEAD_BYTES
 
     def committed(self, output: ApplyOutput) -> None:
-        """Answer the clients whose requests were executed."""
+        """Respond to the clients whose requests have been applied."""
         for due in output.results:
             is_own = due.origin == self._proposer.origin
             client = self._waiting.pop(due.results.batch_id, None) if is_own else None
@@ -231,11 +229,11 @@ class StandbyDuties:
                 self._answer(client, self._status(outcome, response.refusal))
 
     def refused(self, refusal: ProposeRefused) -> None:
-        """Answer a client whose request the raft actor has refused."""
+        """Respond to a client whose request was rejected by the raft actor."""
         self._give_up(refusal.batch_id, error_of(refusal.error).text)
 
     def leader_changed(self) -> None:
-        """Answer all waiting clients, because their proposals may be lost."""
+        """Report an unknown outcome to all waiting clients, because their proposals may have been lost."""
         self.confirm_at = 0.0
         for batch_id in list(self._waiting):
             self._give_up(batch_id, "the leader has changed")

@@ -1,9 +1,10 @@
-"""Converts the store to the format of the cluster's version, adding checksums or removing them for a downgrade.
+"""Converts the store to match the cluster's version by adding checksums, or removing them on a downgrade.
 
-A small store is converted in one transaction. A larger store is copied into a new file in slices, as in a
-defragmentation. Converting it in place would split most pages as the values grow, and could exceed the quota.
+A small store is converted in a single transaction. A larger store is copied to a new file in slices, as during
+defragmentation. An in-place conversion would split most pages as the values grow, and could push the store over its
+quota.
 
-Invariant: a converted copy never replaces the store if the cluster's version no longer requires its format.
+Invariant: a converted copy replaces the store only if its format still matches the cluster's version.
 """
 
 from __future__ import annotations
@@ -17,9 +18,10 @@ from zetcd.core.apply.tables import has_checksums, wants_checksums
 from zetcd.messages.cluster import ClusterVersion
 from zetcd.runtime.lmdb.defragmentation import DefragmentableStore
 
-#: A store that uses at most this many bytes is converted in one transaction, which takes a few milliseconds.
+#: Stores up to this size are converted in a single transaction, which takes a few milliseconds.
 SMALL_BYTES_MAX: Final = 256 * 1024
-#: The initial retry delay after a copy is abandoned, usually for lack of space. It doubles with each failure.
+#: The initial retry delay after a copy is aborted, usually for lack of disk space. The delay doubles after each
+#: failure.
 _RETRY_SECONDS_MIN: Final = 10.0
 _RETRY_SECONDS_MAX: Final = 600.0
 _NEVER: Final = float("inf")
@@ -29,7 +31,7 @@ class StoreConversion:
     """Converts a store whenever its format does not match the cluster's version."""
 
     def __init__(self, store: DefragmentableStore) -> None:
-        """Read the store's current format; call `follow` next."""
+        """Read the store's current format. The caller must then call `follow`."""
         self._store = store
         with store.read() as transaction:
             self._has = self._wanted = has_checksums(transaction)
@@ -39,7 +41,7 @@ class StoreConversion:
         self._log: structlog.stdlib.BoundLogger = structlog.get_logger()
 
     def follow(self, version: ClusterVersion) -> None:
-        """Record the cluster's version. Call this before the next slice of a copy."""
+        """Record the cluster's current version. Call this before copying the next slice."""
         wanted = wants_checksums(version, self._has)
         if wanted != self._wanted:
             self._wanted, self._retry_seconds = wanted, _RETRY_SECONDS_MIN
@@ -48,11 +50,11 @@ class StoreConversion:
                 self._store.cancel_defragmentation("the cluster's version has changed")
 
     def wake_at(self) -> float:
-        """Return when `begin` is due, or infinity if it is not needed."""
+        """Return the time at which `begin` should be called, or infinity if there is no need to call it."""
         return _NEVER if self._store.is_defragmenting else self._next_at
 
     def begin(self, begin_copy: Callable[[], None]) -> None:
-        """Convert a small store directly, or call ``begin_copy`` to convert it in a defragmentation."""
+        """Convert a small store in place, or call ``begin_copy`` to convert a larger one by defragmenting it."""
         self._next_at = _NEVER
         if self._store.size().used_bytes <= SMALL_BYTES_MAX:
             with self._store.write() as transaction:
@@ -82,5 +84,5 @@ class StoreConversion:
         self._log.info("store converted", checksums=self._has)
 
     def fact(self) -> tuple[str, str]:
-        """Return whether values have checksums, for `zetcd status`."""
+        """Return the `zetcd status` field that shows whether stored values have checksums."""
         return "checksums", "converting" if self._has != self._wanted else str(self._has).lower()

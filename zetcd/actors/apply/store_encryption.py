@@ -1,12 +1,13 @@
-"""Keeps the store encrypted with the key that `zetcd.common.keys.agreement` chooses; part of the apply actor.
+"""Keeps the apply actor's store encrypted with the key selected by `zetcd.common.keys.agreement`.
 
     key changes ──► all records re-encrypted in slices ──► store copied to a new file ──► old key no longer listed
 
-The new file is needed because LMDB leaves old content in free pages.
+The store has to be copied to a new file because LMDB leaves old data behind in free pages.
 
 Invariants
-    - The store lists a key before anything is encrypted with it, and for as long as the file may need it.
-    - Only the line ``clear`` in the key file turns an encrypted store into an unencrypted one.
+    - A key is listed in the store before it is used to encrypt anything, and remains listed for as long as the file
+      might contain data encrypted with it.
+    - An encrypted store is converted to an unencrypted one only if the key file contains the line ``clear``.
     - Data that was encrypted in the log is also encrypted in the store.
 """
 
@@ -38,24 +39,27 @@ from zetcd.telemetry.metrics import sample
 
 #: The maximum number of records in one slice. A full slice delays writes by about a millisecond.
 SLICE_RECORDS: Final = 100
-#: The maximum size of one slice.
+#: The maximum number of bytes in one slice.
 _SLICE_BYTES: Final = 128 * 1024
-#: Pause after a slice, as a multiple of the slice's duration.
+#: The pause after each slice, as a multiple of the time that the slice took.
 _REST_FACTOR: Final = 9
 
 
 def missing_for_rebuild(
     backend: Backend, keys: EncryptionKeys, checkpoint_index: Index
 ) -> MissingEncryptionKey | None:
-    """Return why the store cannot be rebuilt from the given checkpoint and the log, or None if it can be."""
+    """Check for the keys needed to rebuild the store from the given checkpoint and the log.
+
+    Return an error if a key is missing, or None otherwise.
+    """
     with backend.read() as transaction:
         former = load_former_keys(transaction)
     error = keys.missing(key_id for key_id, last in former.items() if last >= checkpoint_index)
     if error is None:
         return None
     return MissingEncryptionKey(
-        f"{error.detail}; after a power loss the log needs that key, so keep it until the member has a "
-        "newer checkpoint"
+        f"{error.detail}; that key is required to replay the log after a power loss, so keep it until the member "
+        "has written a newer checkpoint"
     )
 
 
@@ -69,7 +73,7 @@ def encryption_of(
 
 
 class StoreEncryption:
-    """Tracks the agreed keys, and re-encrypts the store when its key changes."""
+    """Tracks the encryption keys that the members agree on, and re-encrypts the store when its key changes."""
 
     def __init__(
         self,
@@ -79,7 +83,10 @@ class StoreEncryption:
         *,
         is_required: bool = False,
     ) -> None:
-        """Call `follow` before anything is written; ``clock`` returns monotonic seconds."""
+        """Load the store's current encryption key.
+
+        Call `follow` before writing anything. ``clock`` returns the monotonic time in seconds.
+        """
         self._backend = backend
         self._keys = keys
         self._clock = clock
@@ -89,21 +96,22 @@ class StoreEncryption:
             noted = [each for each in load_encryption_keys(transaction) if each != CLEAR]
         self.agreement = Agreement(noted[-1] if noted else CLEAR, CLEAR)
         keys.use(self.agreement.store_key)
-        #: The members that prevent this member from encrypting its proposals.
+        #: The members that do not have the encryption key. Until they do, this member cannot encrypt its proposals.
         self.waits_for: tuple[str, ...] = ()
         self._has_key = False
-        #: The tables that remain to be re-encrypted, and the position in the first of them.
+        #: The tables that still have to be re-encrypted, and the current position within the first one.
         self._tables: list[Table] = []
         self._next_key = b""
         self._done_count = self._total_count = 0
         self._next_at = float("inf")
-        #: Whether a new file is needed, because all records are re-encrypted but free pages still hold old content.
+        #: Whether the store file needs to be replaced. This is set once all records have been re-encrypted, because
+        #: free pages still contain old data.
         self.wants_new_file = False
         self._is_replacing = False
         self._log: structlog.stdlib.BoundLogger = structlog.get_logger()
 
     def follow(self, others: Mapping[str, Collection[int]], *, is_caught_up: bool) -> None:
-        """Record which keys the other members have, by member name."""
+        """Choose the encryption keys to use. ``others`` maps each other member's name to the keys that it has."""
         agreed = self.agreement = agree(
             self._keys,
             others,
@@ -125,7 +133,7 @@ class StoreEncryption:
         self.waits_for = lacking
 
     def prepare_for(self, entries: Sequence[LogEntry]) -> None:
-        """Begin to encrypt an unencrypted store if one of the next entries is encrypted."""
+        """Start encrypting an unencrypted store if any of the entries about to be applied is encrypted."""
         if self._keys.current == CLEAR and not self._keys.allows_clear:
             for entry in entries:
                 if key_id := key_of(entry.data):
@@ -133,7 +141,7 @@ class StoreEncryption:
                     return
 
     def for_log(self, proposal: bytes) -> bytes | None:
-        """Encode a proposal that holds a secret, for the Raft log. Return None if it must not be written there."""
+        """Encode a proposal containing a secret for the Raft log, or return None if it must not be written."""
         return None if self.agreement.refusal else self._log_keys.encrypt(proposal, LOG)
 
     def _use(self, key_id: int) -> None:
@@ -170,7 +178,7 @@ class StoreEncryption:
         self.wants_new_file = not self._tables
 
     def file_begun(self) -> None:
-        """Record that the store is being copied to a new file, which will contain no old content."""
+        """Record that the store is being copied to a new file, which will not contain any old data."""
         self.wants_new_file, self._is_replacing = False, True
 
     def file_ended(self, failure: str) -> None:
@@ -179,7 +187,7 @@ class StoreEncryption:
             return
         self._is_replacing = False
         if failure:
-            # The file replacement is retried at the next start.
+            # Replacing the file will be retried at the next startup.
             self._log.warning(
                 "the store's file was not replaced: its free pages keep old content until the next start",
                 reason=failure,
@@ -193,7 +201,8 @@ class StoreEncryption:
         self._log.info(
             "everything in the store is encrypted",
             key=self._name(),
-            note="older checkpoints and log segments stay as they were written until they are replaced",
+            note="older checkpoints and log segments are not re-encrypted and remain unchanged until they "
+            "are replaced",
         )
 
     def wake_at(self) -> float:
@@ -203,11 +212,11 @@ class StoreEncryption:
         return "none" if self._keys.current == CLEAR else key_name(self._keys.current)
 
     def sample(self) -> Figure:
-        """Return how many members lack the key, for /metrics."""
+        """Return the number of members that are missing the encryption key, for /metrics."""
         return sample("zetcd_encryption_members_without_key", len(self.waits_for))
 
     def progress(self) -> EncryptionProgress:
-        """Return the current key, and how much of the store is encrypted with it."""
+        """Return the current encryption key and how much of the store has been encrypted with it."""
         percent = 100
         if self._tables or self.wants_new_file or self._is_replacing:
             percent = min(99, 100 * self._done_count // max(1, self._total_count))

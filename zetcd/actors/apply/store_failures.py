@@ -1,6 +1,7 @@
 """Lets an exiting actor report damaged files to the supervisor, which repairs them.
 
-The report is a file, because a message could be lost when the process exits. It is kept in memory if possible.
+The damage report is written to a file, because a message could be lost when the process exits. The file is stored in
+memory if possible.
 """
 
 from __future__ import annotations
@@ -24,7 +25,7 @@ from zetcd.runtime.lmdb.places import home_of
 
 
 def store_failed(config: Config, error: lmdb.Error) -> ExitCode:
-    """Log why an actor cannot continue with its store, and return the exit code of its process."""
+    """Log a fatal store error, and return the exit code for the actor's process."""
     log = structlog.get_logger()
     failure = disk_failure(error, home_of(config) / "data.mdb")
     if failure is not None:
@@ -37,7 +38,7 @@ def store_failed(config: Config, error: lmdb.Error) -> ExitCode:
 
 
 def retries_on_disk(config: Config, code: int) -> bool:
-    """Return whether to restart with the store on disk, because exit code ``code`` may indicate a full tmpfs."""
+    """Return whether to restart with the store on disk, because the exit code may indicate a full tmpfs."""
     if code != ExitCode.DISK or not note_refusal(config):
         return False
     structlog.get_logger().warning("the store in memory could not be written: it moves to the disk")
@@ -45,13 +46,13 @@ def retries_on_disk(config: Config, code: int) -> bool:
 
 
 def leave_report(config: Config, damage: DamageFound) -> None:
-    """Leave a report for the supervisor, which reads it when this process has ended."""
+    """Write a damage report for the supervisor to read after this process exits."""
     with suppress(OSError):
         _report_path(config, os.getpid()).write_bytes(encode(damage))
 
 
 def take_report(config: Config, pid: int) -> DamageFound | None:
-    """Return and remove the report that the process ``pid`` left, or None if there is none."""
+    """Read and delete the damage report written by process ``pid``. Return None if there is no report."""
     path = _report_path(config, pid)
     try:
         content = path.read_bytes()
@@ -66,7 +67,7 @@ def _report_path(config: Config, pid: int) -> Path:
 
 
 def distrust_store(config: Config, files: FileSystem | None = None) -> None:
-    """Make the next apply process rebuild the store from a checkpoint and the log."""
+    """Force the apply actor to rebuild the store from a checkpoint and the log the next time it starts."""
     try:
         lmdb_trust.distrust(home_of(config), files or OSFileSystem())
     except FileNotFoundError:

@@ -1,7 +1,7 @@
-"""Watches the budget of a store in memory, and moves the store to the disk when it no longer fits.
+"""Monitors an in-memory store, and moves it to disk when it outgrows its memory budget.
 
-The move is a defragmentation, so the member keeps serving. If memory runs out before the copy is complete, the apply
-actor stops executing entries and copies the file in one step.
+The store is moved by defragmenting it, so the member continues to serve requests. If memory runs out before the copy is
+complete, the apply actor stops applying entries and copies the whole file at once.
 """
 
 from __future__ import annotations
@@ -18,14 +18,14 @@ from zetcd.runtime.lmdb.defragmentation import DefragmentableStore
 from zetcd.runtime.lmdb.placement import MemoryPlacement
 from zetcd.telemetry.metrics import sample
 
-#: The interval between budget checks while the apply actor is busy. An idle actor checks with each status report.
+#: How often to check the memory budget while the apply actor is busy. When idle, it checks once per status report.
 _CHECK_SECONDS: Final = 0.2
-#: The pause after a move that failed, usually because the disk is full.
+#: How long to wait before retrying a failed move. The usual cause of failure is a full disk.
 _RETRY_SECONDS: Final = 10.0
 
 
 def moves_of(store: Store, background: BackgroundWork, answers: Answers) -> StoreMoves | None:
-    """Return the `StoreMoves` of a store, or None if the member has no memory directory."""
+    """Create the `StoreMoves` for a store, or return None if the member has no memory directory."""
     if isinstance(store, DefragmentableStore) and isinstance(store.placement, MemoryPlacement):
         return StoreMoves(store, store.placement, background, lambda: answers.defragmented(""))
     return None
@@ -45,13 +45,13 @@ def reported_budget(moves: StoreMoves | None) -> int:
 
 
 def _rounded(size: int) -> int:
-    """Round to the five highest bits, so that small changes in free memory do not each cause a report."""
+    """Round down to five significant bits, so that small changes in free memory do not trigger new reports."""
     shift = max(0, size.bit_length() - 5)
     return size >> shift << shift
 
 
 class StoreMoves:
-    """Keeps one store within its budget."""
+    """Keeps a store within its memory budget."""
 
     def __init__(
         self,
@@ -60,7 +60,7 @@ class StoreMoves:
         background: BackgroundWork,
         on_replaced: Callable[[], None],
     ) -> None:
-        """``on_replaced`` notifies the readers after the file was copied in one step."""
+        """``on_replaced`` is called to notify the readers after the whole file has been copied at once."""
         self._store = store
         self._placement = placement
         self._background = background
@@ -68,15 +68,15 @@ class StoreMoves:
         self.is_in_memory = placement.places.is_in_memory()
         self.budget = placement.budget(placement.held_bytes())
         self._next_copy = 0.0
-        #: Whether the store may move back to memory. It may have moved to disk only because the store and a copy did
-        #: not fit in memory together.
+        #: Whether to try moving the store back into memory. It might have been moved to disk only because there was not
+        #: enough memory for both the store and a copy.
         self._may_return = False
         self._log: structlog.stdlib.BoundLogger = structlog.get_logger()
 
     def check(self, now: float) -> float:
         """Start moving the store if necessary, and return the time of the next check.
 
-        Call this only between two transactions.
+        Call this only between transactions.
         """
         held = self._placement.held_bytes()
         self.budget = self._placement.budget(held)
@@ -106,7 +106,7 @@ class StoreMoves:
 
     def _leave_at_once(self, held: int) -> None:
         if self._store.is_defragmenting:
-            self._store.cancel_defragmentation("memory is short")
+            self._store.cancel_defragmentation("memory is running low")
             self._background.abort_defragmentation()
         if not self._placement.places.is_in_memory():
             return

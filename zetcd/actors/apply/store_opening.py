@@ -1,12 +1,12 @@
-"""Opens the apply actor's store, which is the existing file, a restored checkpoint, or a new empty store.
+"""Opens the apply actor's store by reusing the existing file, restoring a checkpoint, or starting empty.
 
-- A trusted LMDB file is used as it is. The file records its own applied index.
+- A trusted LMDB file is used as is. The file records its own applied index.
 - Otherwise the newest intact checkpoint is restored, or an empty store is created, and the log is replayed.
-- If a checkpoint at a minimum index is required but none qualifies, the best available one is restored, and the
-  raft actor requests a newer one from the leader (`zetcd.core.raft.refill`).
+- If the checkpoint must have a certain minimum index and none is recent enough, the best available one is restored, and
+  the raft actor requests a newer one from the leader (see `zetcd.core.raft.refill`).
 
-A checkpoint may be newer than the local log, just as the store may be ahead of the log when the process ends. In both
-cases the leader sends the missing entries, and entries that were already applied are skipped.
+A checkpoint can be ahead of the local log, just as the store can be when the process exits. In both cases, the leader
+sends the missing entries, and those that have already been applied are skipped.
 """
 
 from __future__ import annotations
@@ -43,7 +43,7 @@ class OpenTables(Backend, Protocol):
     """The tables of an open store file."""
 
     def close(self) -> None:
-        """Close the file; no transaction may be open."""
+        """Close the file. There must be no open transaction."""
 
 
 _Tables = TypeVar("_Tables", bound=OpenTables)
@@ -55,7 +55,7 @@ class Shortfall:
 
     #: Damage to report to the supervisor.
     damaged: list[DamageFound] = field(default_factory=list)
-    #: The index to report to raft as `ApplyState.missing_index`.
+    #: The index to report to the raft actor as `ApplyState.missing_index`.
     missing_index: Index = 0
     #: Whether a checkpoint was skipped because of a read error. The scrubber checks whether the error persists.
     had_read_error: bool = False
@@ -64,10 +64,10 @@ class Shortfall:
 def open_store(
     config: Config, keys: EncryptionKeys | None = None, shortfall: Shortfall | None = None
 ) -> LmdbBackend:
-    """Open the store as its only writer.
+    """Open the store for exclusive write access.
 
     Raises:
-        MissingEncryptionKey: ``keys`` do not decrypt the store, or the files that would rebuild it.
+        MissingEncryptionKey: ``keys`` cannot decrypt the store or the files needed to rebuild it.
         lmdb.Error: LMDB could not open the file.
     """
     files, placement = OSFileSystem(), placement_of(config)
@@ -96,7 +96,7 @@ def open_store(
 
 
 def _rebuilt_bytes(config: Config, filesystem: FileSystem) -> int:
-    """Estimate the size of a store that is rebuilt from the newest readable checkpoint."""
+    """Estimate how large the store would be if it were rebuilt from the newest readable checkpoint."""
     files = CheckpointFiles(filesystem, config.snapshot_dir(), config.cluster_id())
     for name in reversed(files.names()):
         with suppress(CorruptCheckpoint, DataDirMismatch, FileNotFoundError, ReadFailed):
@@ -113,7 +113,7 @@ def open_tables_of(
     *,
     make_store: StoreMaker | None = None,
 ) -> _Tables:
-    """Bring the store's file into a trusted state, and open it with ``open_tables``."""
+    """Rebuild the store file if it cannot be trusted, then open it with ``open_tables``."""
     found = shortfall or Shortfall()
     directory = home_of(config)
     restored: list[CheckpointName] = []
@@ -125,8 +125,8 @@ def open_tables_of(
         if name is None:
             return
         restored.append(name)
-        # The checkpoint may come from another member. Adopt the store before it is marked as trusted, so that a
-        # crash in between cannot leave a trusted file that belongs to another member.
+        # The checkpoint may have come from another member. Write this member's identity to the store before marking it
+        # as trusted, so that a crash cannot leave behind a trusted file with another member's identity.
         tables = open_tables(target)
         try:
             adopt(tables, Identity(config.cluster_id(), config.member_id()))
@@ -151,13 +151,15 @@ def restore_checkpoint(
     shortfall: Shortfall,
     make_store: StoreMaker | None = None,
 ) -> CheckpointName | None:
-    """Restore the newest intact checkpoint into an empty directory, and list the skipped ones in ``shortfall``.
+    """Restore the newest intact checkpoint into an empty directory.
+
+    Any checkpoints that had to be skipped are recorded in ``shortfall``.
 
     Returns:
-        The checkpoint's name, or None if there is none.
+        The name of the restored checkpoint, or None if there is no usable checkpoint.
 
     Raises:
-        DataDirMismatch: the newest checkpoint belongs to another history.
+        DataDirMismatch: the newest checkpoint belongs to a different cluster history.
     """
     files = CheckpointFiles(filesystem, config.snapshot_dir(), config.cluster_id())
     for name in reversed(files.names()):
@@ -190,24 +192,26 @@ def _restore(
         _refuse_foreign(config, files, name)
         files.restore(name, str(directory), read_keys(config.encryption_key_file), make_store)
     except (DataDirMismatch, MissingEncryptionKey):
-        # Both errors depend on the description, which only the checksum of the whole file protects.
+        # Either error could be caused by a corrupt checkpoint description, and the only way to detect that is to verify
+        # the whole file's checksum.
         files.verify(name)
         raise
 
 
 def _refuse_foreign(config: Config, files: CheckpointFiles, name: CheckpointName) -> None:
-    """Refuse a checkpoint from another cluster history.
+    """Reject a checkpoint that belongs to a different cluster history.
 
-    After a forced new cluster, checkpoints from before the fork are still accepted.
+    If the cluster was forcibly recreated, checkpoints taken before that point are still accepted.
     """
     theirs = files.info(name).description.history_id
     try:
         own = read_history(files.filesystem, config.wal_dir)
     except WalCorruption:
-        # The history file is damaged. The wal actor reports that, and needs the store for the repair.
+        # The history file is damaged. The wal actor will report this, and it needs the store in order to repair the
+        # file.
         return
     if theirs and own.id and theirs != own.id and name.index > own.fork_index:
         raise DataDirMismatch(
-            f"the checkpoint {files.path(str(name))} belongs to the history {theirs:016x}, but the log in "
-            f"{config.wal_dir} belongs to {own.id:016x}. Move the checkpoint out of that directory"
+            f"checkpoint {files.path(str(name))} belongs to cluster history {theirs:016x}, but the log in "
+            f"{config.wal_dir} belongs to history {own.id:016x}. Move the checkpoint out of its directory"
         )

@@ -1,7 +1,7 @@
-"""Coordinates maintenance of the store's file: compaction, conversion, encryption, and moves out of memory.
+"""Coordinates store maintenance: compaction, format conversion, encryption, and moving from memory to disk.
 
-Conversion, encryption and moves each need a new file. They get it from a defragmentation, and only one defragmentation
-can run at a time.
+Converting, re-encrypting and moving the store all require a new file, which is created by running a defragmentation.
+Only one defragmentation can run at a time.
 """
 
 from __future__ import annotations
@@ -23,7 +23,7 @@ from zetcd.runtime.mailbox import Address
 
 
 class StoreUpkeep:
-    """The background tasks of one store."""
+    """Runs a store's background maintenance tasks."""
 
     def __init__(
         self,
@@ -88,14 +88,14 @@ class StoreUpkeep:
         return due if self._conversion is None else min(due, self._conversion.wake_at())
 
     def _defragment(self, sender: Address, message: Defragment, now: float) -> None:
-        """Start a defragmentation, or add the sender to those waiting for the current one."""
+        """Start a defragmentation unless one is already running, and notify the sender when it finishes."""
         self._answers.defragment_waits.append((sender, message.request_id))
         self.background.copy_pace.hurry_from(self._clock.now() + message.rest_seconds)
         if not self._backend.is_defragmenting:
             self.background.begin_defragmentation()
 
     def _encrypt(self, encryption: StoreEncryption, now: float) -> None:
-        """Continue re-encrypting the store, if that is due."""
+        """Run the next re-encryption step if one is due."""
         if now >= encryption.wake_at():
             encryption.advance()
         if encryption.wants_new_file and not self._backend.is_defragmenting:
@@ -103,7 +103,7 @@ class StoreUpkeep:
             self.background.begin_defragmentation()
 
     def _convert(self, conversion: StoreConversion, now: float) -> None:
-        """Start converting the store to the format of the cluster's version, if that is due."""
+        """Start converting the store to match the cluster's version if a conversion is due."""
         conversion.follow(self._applier.version.current)
         if now >= conversion.wake_at():
             conversion.begin(self.background.begin_defragmentation)

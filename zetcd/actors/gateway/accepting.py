@@ -1,7 +1,7 @@
 """Lets a busy gateway accept pending connections before it continues with background work.
 
-The event loop accepts one connection per round. If the actor ran a full turn in every round, the hundredth connection
-of a burst would wait for a hundred turns.
+The event loop accepts only one connection per iteration. If the actor did a full batch of work in every iteration, the
+hundredth connection in a burst would have to wait for a hundred batches.
 """
 
 from __future__ import annotations
@@ -10,23 +10,23 @@ import asyncio
 from collections.abc import Callable
 from typing import Final
 
-#: After this many rounds without a new connection, the accept queue is assumed to be empty.
+#: The accept queue is assumed to be empty after this many event loop iterations without a new connection.
 _QUIET_ROUNDS: Final = 2
-#: The maximum number of event loop rounds for which turns are suspended.
+#: The maximum number of event loop iterations for which the actor's work is suspended.
 ROUNDS_MAX: Final = 64
 
 
 class Accepting:
-    """Suspends the actor's turns for a few event loop rounds after each new connection."""
+    """Suspends the actor's work for a few event loop iterations after each new connection."""
 
     def __init__(self, suspend: Callable[[bool], None]) -> None:
-        """``suspend`` is called when turns stop, and again when they resume."""
+        """``suspend`` is called with True to suspend the actor's work, and with False to resume it."""
         self._suspend = suspend
         self._rounds = 0
         self._quiet_rounds = 0
 
     def accepted(self, *, is_busy: bool) -> None:
-        """Record a new connection. ``is_busy`` means that a turn is due in the loop's next round."""
+        """Record a new connection. ``is_busy`` means that work is scheduled for the next event loop iteration."""
         self._quiet_rounds = 0
         if is_busy and not self._rounds:
             self._suspend(True)

@@ -1,7 +1,8 @@
-"""The code that both gateways share: messaging with other actors, store access, readiness and draining.
+"""Code shared by both gateways: messaging with other actors, store access, readiness and draining.
 
-A turn handles the other actors' messages, then the clients' requests, and then sends the core's output. Messages to
-other actors are sent first, so that the cluster can work while clients are being answered.
+In each pass through its loop, a gateway handles messages from other actors, then handles client requests, and finally
+sends the core's output. Messages to other actors go out first, so that the cluster can make progress while the gateway
+is responding to clients.
 """
 
 from __future__ import annotations
@@ -126,22 +127,22 @@ _Inbox = (
 #: The decoder for the messages that this actor can receive.
 INBOX: Final = UnionDecoder(_Inbox)
 
-#: Interval between attempts to open the store, until the apply actor has created it.
+#: How often to retry opening the store while waiting for the apply actor to create it.
 _STORE_RETRY_SECONDS: Final = 0.05
-#: The retry interval while the watch actor is held back or its pipe is full.
+#: The retry interval while the watch actor is paused by flow control or its pipe is full.
 _WATCH_RETRY_SECONDS: Final = 0.005
-#: The interval at which the revision is sampled. The samples are used to estimate when a key was changed.
+#: How often to sample the current revision. The samples are used to estimate when a key was modified.
 _REVISION_SECONDS: Final = 2.0
-#: The fraction of the drain time that open requests may use to finish.
+#: The fraction of the drain timeout that in-flight requests are given to finish.
 _DRAIN_SHARE: Final = 0.9
 #: How often a draining gateway checks whether its clients have disconnected.
 _DRAIN_CHECK_SECONDS: Final = 0.01
-#: The number of messages to read at a time. It is small, because one message from the watch actor may hold thousands of
-#: responses, or megabytes of data.
+#: The number of messages to read at a time. This is kept small because a single message from the watch actor can
+#: contain thousands of responses or megabytes of data.
 _MESSAGES_AT_ONCE: Final = 4
-#: The maximum number of watch responses that one turn delivers.
+#: The maximum number of watch responses to deliver per event loop iteration.
 _DELIVERED_WORK_MAX: Final = 2_000
-#: This many bytes of events count as one response towards `_DELIVERED_WORK_MAX`.
+#: The number of event bytes that count as one response toward `_DELIVERED_WORK_MAX`.
 _DELIVERED_BYTES_PER_WORK: Final = 1_024
 
 G = TypeVar("G", bound=Gateway)
@@ -173,7 +174,7 @@ class AuditFeed:
         self._log: structlog.stdlib.BoundLogger = structlog.get_logger()
 
     def send(self, now: float, *, is_last: bool = False) -> None:
-        """Send the audit lines that are due. If the gateway is stopping (``is_last``), send all remaining lines."""
+        """Send the audit lines that are due, or all remaining lines if the gateway is stopping (``is_last``)."""
         audit = self._audit
         self._send(audit.take(now, is_last=is_last))
         if audit.backlog.lost_count and not self._has_told:
@@ -181,23 +182,23 @@ class AuditFeed:
             self._log.error("lines of the audit log are lost: they are not written fast enough")
 
     def again(self) -> None:
-        """After the audit actor restarts, resend the lines that it may not have written."""
+        """Resend any lines that the audit actor might not have written before it restarted."""
         self._send(self._audit.backlog.unwritten())
 
     def _send(self, batch: AuditLines | None) -> None:
         if batch is not None:
-            # If the audit actor is down, `again` sends the batch later.
+            # If the audit actor is down, the `again` method resends the batch later.
             self._mailbox.send(AUDIT, batch)
 
 
 def neighbours(config: Config, _instance: int) -> tuple[Address, ...]:
-    """Return the actors that a gateway talks to."""
+    """Return the actors that a gateway communicates with."""
     audit = (AUDIT,) if config.audit.file else ()
     return (SUPERVISOR, RAFT, APPLY, WATCH, SNAPSHOT, PASSWORD, *audit)
 
 
 def gateway_options(config: Config, address: Address, incarnation: int) -> GatewayOptions:
-    """Return the gateway core's options, taken from the configuration."""
+    """Build the gateway core's options from the configuration."""
     return GatewayOptions(
         cluster_id=config.cluster_id(),
         node_id=config.member_id(),
@@ -236,9 +237,10 @@ def addressee_of(question: ToApply) -> Address:
 class GatewayActor(Actor, Generic[G]):
     """The base class of both gateway actors.
 
-    It communicates with the node's other actors, while a subclass serves the clients.
+    The base class communicates with the node's other actors, and subclasses serve the clients.
 
-    A subclass overrides `perform`. It also overrides `admit_clients` if it needs setup before serving clients.
+    Subclasses must override `perform`. They can also override `admit_clients` to do any setup that is required before
+    serving clients.
     """
 
     def __init__(self, setting: ActorSetting, core: G, remote_of: Callable[[int], str]) -> None:
@@ -256,9 +258,9 @@ class GatewayActor(Actor, Generic[G]):
             self._audit_feed = AuditFeed(audit, self.mailbox)
         self._node_id = config.member_id()
         self._store: LmdbBackend | None = None
-        #: When to open the store, or infinity until the apply actor has reported that the store is valid.
+        #: The time at which to open the store. This is infinity until the apply actor reports that the store is valid.
         self._open_store_at = float("inf")
-        #: Whether this member has published its name. Clients wait until it has.
+        #: Whether this member has published its name. Clients are not served until it has.
         self._is_published = False
         self._serves_clients = False
         self._stop_at = float("inf")
@@ -266,11 +268,11 @@ class GatewayActor(Actor, Generic[G]):
         self._record = StandbyRecord()
         self._note_time_at = 0.0
         self.messages_per_turn_max = _MESSAGES_AT_ONCE
-        #: The amount of watch output delivered in this turn; see `_DELIVERED_WORK_MAX`.
+        #: The amount of watch output delivered in the current event loop iteration; see `_DELIVERED_WORK_MAX`.
         self._delivered_work = 0
-        #: The number of bytes from the watch actor that have not been acknowledged yet.
+        #: The number of bytes received from the watch actor but not yet acknowledged.
         self._taken_bytes = 0
-        #: An acknowledgement is due once this many bytes have been received.
+        #: An acknowledgment is due once this many bytes have been received.
         self._taken_bytes_max = config.watch.queue_bytes_max // 8
         self._pacing = Pacing()
         #: The generator that builds the current traffic report in slices, or None if no report is in progress.
@@ -279,13 +281,13 @@ class GatewayActor(Actor, Generic[G]):
         self._write_failure: WriteFailure | None = None
 
     def origin_of(self, request_id: int, credentials: Credentials) -> tuple[str, str]:
-        """Return an open request's protocol and client address. An unknown value is empty."""
+        """Return the protocol and client address of an in-flight request. Unknown values are empty strings."""
         raise NotImplementedError
 
-    # --- messages of the node ---------------------------------------------------------------------
+    # --- messages from other actors ---------------------------------------------------------------
 
     def receive(self, now: float) -> None:
-        """Receive messages a few at a time, until their watch events reach the limit for one turn."""
+        """Receive messages in small batches until the per-iteration limit on watch events is reached."""
         self._delivered_work = 0
         for _ in range(MESSAGES_PER_TURN_MAX // _MESSAGES_AT_ONCE):
             super().receive(now)
@@ -302,8 +304,8 @@ class GatewayActor(Actor, Generic[G]):
             self._on_aside("", self.clock.now())
             self._core.service.identity.set_clock_offset(0)
         if neighbour == APPLY:
-            # A restarted apply actor may replace an untrusted store file. The file is safe to open once that actor has
-            # sent the member table.
+            # After a restart, the apply actor may replace the store file if it is untrusted. The file is safe to open
+            # once the apply actor has sent the member table.
             self._close_store()
 
     def _own_part(self) -> Part:
@@ -327,7 +329,7 @@ class GatewayActor(Actor, Generic[G]):
             self._traffic_report = report_of(self._core, query.flows_max, now)
 
     def handle(self, sender: Address, message: Message, now: float) -> None:
-        """Pass a message to the actor's own handler for its type, or else to the core."""
+        """Dispatch a message to the actor's own handler if there is one, and to the core otherwise."""
         if self.parts.takes(type(message)):
             self.parts.handle(sender, message, now)
             return
@@ -345,7 +347,7 @@ class GatewayActor(Actor, Generic[G]):
         was_contradicted = self._core.service.standing.info.contradiction
         self._core.step_node(info, now)
         if info.contradiction and not was_contradicted:
-            # Watchers would get no more events here, so make the clients reconnect to another member.
+            # Watchers on this member would stop receiving events, so make the clients reconnect to another member.
             self._core.say_goodbye()
 
     def _on_role(self) -> None:
@@ -368,8 +370,8 @@ class GatewayActor(Actor, Generic[G]):
         service.gate.changed()
         self._core.follow_standing(now)
         if repairing.part and not self._is_published:
-            # The member table may not arrive for a long time. Admit clients, so that they get an error instead of
-            # waiting.
+            # The member table may not arrive for a long time. Accept clients now, so that they get an error instead of
+            # hanging.
             self._is_published = True
             self.admit_clients()
 
@@ -383,7 +385,7 @@ class GatewayActor(Actor, Generic[G]):
             self._is_published = True
             self.admit_clients()
 
-    # --- the store --------------------------------------------------------------------------------
+    # --- store access -----------------------------------------------------------------------------
 
     def _open_store(self, now: float) -> None:
         """Open the store, or schedule a retry if the apply actor has not created it yet."""
@@ -409,21 +411,21 @@ class GatewayActor(Actor, Generic[G]):
     # --- clients ----------------------------------------------------------------------------------
 
     def admit_clients(self) -> None:
-        """Start serving clients. A subclass may finish in a later turn, and call `clients_admitted` then."""
+        """Start serving clients. A subclass may do this asynchronously and call `clients_admitted` when done."""
         self.clients_admitted()
 
     def send_clients_away(self) -> None:
-        """Make clients reconnect, because they now belong to another cluster or must learn of lost writes."""
+        """Force clients to reconnect, so that they switch to another cluster or find out about lost writes."""
         self._core.say_goodbye()
 
     def follow_role(self) -> None:
-        """Adapt the sockets to the cluster's role.
+        """Update how client connections are handled to match the cluster's role.
 
-        During a cutover hold, no connection is proxied once this method has returned.
+        During a cutover hold, all proxying must have stopped by the time this method returns.
         """
 
     def listener_problem(self) -> str:
-        """Return why a client cannot connect, or an empty string if no problem is known."""
+        """Return the reason that clients cannot connect, or an empty string if there is no known problem."""
         return ""
 
     def clients_admitted(self) -> None:
@@ -435,10 +437,10 @@ class GatewayActor(Actor, Generic[G]):
         if self._store is not None and self._serves_clients:
             self.become_ready()
 
-    # --- turns ------------------------------------------------------------------------------------
+    # --- event loop -------------------------------------------------------------------------------
 
     def advance(self, now: float) -> None:
-        """Perform the effects of this turn's input."""
+        """Act on the input received in this event loop iteration."""
         if now >= self._open_store_at:
             self._open_store(now)
         self.perform(now)
@@ -459,7 +461,7 @@ class GatewayActor(Actor, Generic[G]):
             self.mailbox.send(SUPERVISOR, report)
 
     def perform(self, now: float) -> None:
-        """Send the core's output, starting with `send_to_node`."""
+        """Send the core's output. Implementations call `send_to_node` first."""
         raise NotImplementedError
 
     def send_to_node(
@@ -469,7 +471,7 @@ class GatewayActor(Actor, Generic[G]):
         to_watch: list[ToWatch],
         now: float,
     ) -> None:
-        """Send the core's messages, and tell the core about those that could not be sent."""
+        """Send the core's messages to the other actors, and notify the core of any that could not be sent."""
         core, send = self._core, self.mailbox.send_encoded
         if core.slow_requests.kept:
             self._slow_log.write(core.slow_requests)
@@ -483,20 +485,20 @@ class GatewayActor(Actor, Generic[G]):
                 core.service.not_sent(question, now)
         if self._taken_bytes >= self._taken_bytes_max:
             self._tell_taken(now)
-        # If the watch actor is down, the streams are registered again when it returns.
+        # If the watch actor is down, the streams will be registered again when it restarts.
         for request in to_watch:
             send(WATCH, encode(request))
         if to_watch or not core.watches.has_room:
             core.watches.has_room = not self.mailbox.backlog(WATCH)
 
     def _tell_taken(self, now: float) -> None:
-        """Allow the watch actor to send more events, unless the clients have too many unread ones."""
+        """Allow the watch actor to send more events, unless clients already have too many unread events."""
         takes_more = self._pacing.takes_more(self._core.waiting_bytes, now)
         if takes_more and self.mailbox.send(WATCH, WatchTaken(self._taken_bytes)):
             self._taken_bytes = 0
 
     def wait_seconds(self, now: float) -> float:
-        """Return the seconds until the core or this actor has something to do."""
+        """Return the number of seconds until the core or this actor has work to do."""
         if self._traffic_report is not None:
             return 0.0
         wake_at = min(self._core.wake_at(), self._open_store_at)
@@ -509,17 +511,17 @@ class GatewayActor(Actor, Generic[G]):
     # --- shutdown and status ----------------------------------------------------------------------
 
     def shut_down(self, request: Shutdown, now: float) -> None:
-        """Redirect clients to other members, let accepted requests finish, and then end any that remain."""
+        """Redirect clients to other members, give in-flight requests time to finish, and then cancel the rest."""
         self.is_draining = True
         seconds = request.drain_seconds * _DRAIN_SHARE
         if not self._core.service.has_leader:
-            # Without a leader few requests can finish, so wait only briefly.
+            # Few requests can complete without a leader, so wait only briefly.
             seconds /= 10
         self._stop_at = now + seconds
         self._core.drain(now, seconds)
 
     def report(self, now: float) -> None:
-        """Report to the supervisor, and check for withdrawn token keys even if no client sends a token."""
+        """Report to the supervisor, and check for revoked token keys even if no client is sending tokens."""
         self._core.service.guard.follow_keys()
         self._core.service.traffic.advance(now, has_users=self._core.service.identity.is_enabled)
         if now >= self._note_time_at:
@@ -530,7 +532,10 @@ class GatewayActor(Actor, Generic[G]):
         super().report(now)
 
     def _check_writes(self, now: float) -> None:
-        """Check whether a new client could write. Any probe is sent in the next turn."""
+        """Check whether a new client would be able to write.
+
+        If the check requires a probe, the probe is sent in the next event loop iteration.
+        """
         found = None
         if self.is_ready and not self.is_draining:
             listeners = self._core.limit_reached() or self.listener_problem()

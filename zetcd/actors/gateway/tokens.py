@@ -1,4 +1,4 @@
-"""Creates the token provider that ``auth-token`` selects."""
+"""Creates the token provider specified by the ``auth-token`` setting."""
 
 from __future__ import annotations
 
@@ -16,10 +16,10 @@ from zetcd.runtime.files.background import poll_in_background
 def tokens_of(config: Config, *, follows_files: bool = True) -> Tokens | None:
     """Return the token provider, or None if password logins are disabled.
 
-    With ``follows_files``, a background thread reads the keys again whenever their files change.
+    If ``follows_files`` is true, a background thread reloads the keys whenever the key files change.
 
     Raises:
-        ConfigError: a file of keys cannot be used.
+        ConfigError: a key file is unreadable or invalid.
     """
     options = parse_auth_token(config.auth_token)
     if options is None:
@@ -34,7 +34,10 @@ def tokens_of(config: Config, *, follows_files: bool = True) -> Tokens | None:
         tokens = JwtTokens(options, _wall_seconds)
     except (OSError, ValueError) as error:
         problem = Problem(
-            "auth-token", config.auth_token, f"cannot be used: {error}", "fix or replace the files"
+            "auth-token",
+            config.auth_token,
+            f"cannot be used: {error}",
+            "fix or replace the key files",
         )
         raise ConfigError(problems=[problem]) from None
     if follows_files:

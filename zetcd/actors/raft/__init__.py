@@ -1,5 +1,6 @@
-"""The jobs that the raft actor runs around the consensus core.
+"""The components of the raft actor that support the consensus core.
 
-They pass proposals and reads to the core, feed its output to wal and apply, and track the addresses, versions and
-health of the other members. They share the loop that sends heartbeats, so none of them may block.
+The components in this package pass proposals and reads to the core, send its output to the wal and apply actors, and
+track the addresses, versions and health of the other members. They must never block, because they run in the same loop
+that sends heartbeats.
 """

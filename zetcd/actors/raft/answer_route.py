@@ -1,4 +1,4 @@
-"""Routes a response back to the gateway that asked, on whichever member that gateway runs."""
+"""Routes each response back to the requesting gateway, which may be on another member."""
 
 from __future__ import annotations
 
@@ -10,7 +10,7 @@ from zetcd.runtime.peers.links import KIND_CONTROL, PeerLinks
 
 
 class AnswerRoute:
-    """Forwards responses towards the gateways that are waiting for them."""
+    """Forwards responses to the gateways that are waiting for them."""
 
     def __init__(self, setting: ActorSetting, links: PeerLinks) -> None:
         self._mailbox = setting.mailbox
@@ -19,13 +19,13 @@ class AnswerRoute:
         self._start_id = setting.config.start_id
 
     def send(self, answer: LeaderAnswer | ChangeMemberRefused) -> None:
-        """Forward a response towards its origin. A response for a dead gateway is dropped."""
+        """Forward a response to the requesting gateway, or drop it if that gateway has exited."""
         origin = answer.origin
         if origin.node_id != self._node_id:
             self._links.send(origin.node_id, encode(answer), kind=KIND_CONTROL)
             return
         to = Address(origin.role, origin.instance)
-        # A leader that runs version 0.1.0 omits the origin's ``start_id``.
+        # A leader running version 0.1.0 omits the origin's ``start_id``.
         is_of_this_start = origin.start_id in (0, self._start_id)
         if is_of_this_start and self._mailbox.incarnation_of(to) == origin.incarnation:
             self._mailbox.send(to, answer)

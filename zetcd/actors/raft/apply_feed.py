@@ -1,6 +1,7 @@
 """Sends committed entries to the apply actor, batching them unless a client may be waiting.
 
-Each message costs the apply actor a turn, so entries that no local client awaits are batched until the next tick.
+Every message wakes up the apply actor, so entries are batched until the next tick if no local client is waiting for
+them.
 """
 
 from __future__ import annotations
@@ -11,9 +12,10 @@ from zetcd.actors.actor import APPLY
 from zetcd.messages.storage import StorageApply
 from zetcd.runtime.mailbox import Mailbox
 
-#: For this long after a local client's request, committed entries are sent to the apply actor without delay.
+#: After a request from a local client, committed entries are sent to the apply actor without batching for this many
+#: seconds.
 _AWAITED_SECONDS: Final = 1.0
-#: Entries that no client waits for are sent at the next tick, or when this many have accumulated.
+#: If no client is waiting, entries are sent on the next tick or as soon as this many have accumulated.
 _BATCHED_ENTRIES_MAX: Final = 64
 
 
@@ -25,9 +27,9 @@ class ApplyFeed:
         self._awaited_ticks_max = int(_AWAITED_SECONDS / tick_seconds) + 1
         #: Whether a client has a watch on this member.
         self.is_watched = False
-        #: The number of ticks for which a local client is still assumed to be waiting for a response.
+        #: The number of ticks left before we stop assuming that a local client is waiting for a response.
         self._awaited_ticks = 0
-        #: The committed entries that are held back because no client is waiting for them.
+        #: Committed entries that are being buffered because no client is waiting for them.
         self.batched: list[StorageApply] = []
         self._batched_count = 0
         #: The incarnation of the apply actor that the batched entries are meant for.
@@ -49,13 +51,13 @@ class ApplyFeed:
     def hand_over(self) -> None:
         """Send all batched entries to the apply actor.
 
-        Nothing is sent while the pipe is full. The entries are sent together once it has room again.
+        If the pipe is full, the entries remain buffered and are sent together once there is room.
         """
         if not self.batched or self._mailbox.backlog(APPLY):
             return
         if self._mailbox.incarnation_of(APPLY) != self._batched_for:
-            # The apply actor has restarted, and must report its position before it gets entries. Its `Hello` is handled
-            # later in this turn.
+            # The apply actor has restarted and must report its applied index before it is sent any entries. Its `Hello`
+            # will be handled later in this event loop iteration.
             return
         if len(self.batched) == 1:
             self._mailbox.send(APPLY, self.batched[0])
@@ -65,7 +67,7 @@ class ApplyFeed:
         self.forget()
 
     def forget(self) -> None:
-        """Drop the batched entries, because the apply actor will get them another way."""
+        """Discard the batched entries, because the apply actor will receive them by other means."""
         self.batched.clear()
         self._batched_count = 0
 
@@ -80,7 +82,7 @@ class ApplyFeed:
         self.hand_over()
 
     def tick(self) -> None:
-        """Send the entries that were batched since the last tick."""
+        """Send the entries that have accumulated since the last tick."""
         if self._awaited_ticks:
             self._awaited_ticks -= 1
         self.hand_over()

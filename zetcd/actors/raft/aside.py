@@ -1,4 +1,6 @@
-"""Checks whether this member should step aside from serving (`zetcd.health.aside`), and notifies the gateways.
+"""Checks whether this member should send its clients to other members, and notifies the gateways.
+
+The rules are defined in `zetcd.health.aside`.
 
 This code must never block, because it runs in the loop that sends heartbeats.
 """
@@ -20,11 +22,11 @@ from zetcd.messages.aside import StepAside
 from zetcd.runtime.mailbox import Address, Mailbox
 
 _INTERVAL_SECONDS: Final = 0.05
-#: The time between two observations is capped at this value, since a longer gap means that this process was paused.
+#: The maximum elapsed time counted between two observations. A longer gap means that this process was paused.
 _STEP_SECONDS_MAX: Final = 0.2
-#: A member tolerates lag for one election timeout, but at least for this long.
+#: A member tolerates lag for one election timeout or this many seconds, whichever is longer.
 _PATIENCE_SECONDS_MIN: Final = 1.0
-#: A backlog is nearly full at this share of its limit.
+#: A backlog is considered nearly full once it reaches this fraction of its limit.
 _NEARLY_FULL: Final = 15 / 16
 
 

@@ -1,4 +1,4 @@
-"""Tells the gateways the cluster's time, so that all members agree on the age of a token."""
+"""Sends the cluster's clock offset to the gateways, so that all members agree on the age of a token."""
 
 from __future__ import annotations
 
@@ -10,20 +10,20 @@ from zetcd.messages.clock import ClockOffset
 from zetcd.messages.health import ClusterView
 from zetcd.runtime.mailbox import Address, Mailbox
 
-#: Smaller changes of the offset are ignored, because they may be noise and tokens use whole seconds.
+#: Offset changes smaller than this are ignored, because they may be noise and token timestamps are in whole seconds.
 _CHANGE_MS_MIN: Final = 1_000
 
 
 def clock_offset(view: ClusterView, before: int) -> int:
     """Return the offset in seconds from this member's clock to the cluster's median clock.
 
-    ``before`` is the previous result.
+    ``before`` is the previously computed offset.
 
-    With an even number of clocks, the later of the two middle values is used, so that one slow clock cannot revive
-    expired tokens.
+    If the number of clocks is even, the later of the two middle values is used, so that a single slow clock cannot make
+    expired tokens valid again.
     """
     if any(report.times is None for report in view.reports):
-        # A member that runs an earlier release would not apply the offset.
+        # A member running an older release would not apply the offset.
         return 0
     if not view.own.distances:
         return before

@@ -1,12 +1,12 @@
 """Queues forwarded proposals until the leader can append them.
 
-The leader has no way to report a refused proposal to a follower, so the follower's clients would time out. Proposals
-are therefore queued while a limit is reached or leadership is being transferred. Afterwards they are appended, or
-relayed to the new leader.
+The leader has no way to notify a follower that its proposal was rejected, so the follower's clients would time out.
+Proposals are therefore queued while the leader is at one of its limits or is transferring leadership. They are later
+appended to the log or relayed to the new leader.
 
 Invariants
-    - A proposal is appended or relayed at most once. The wait is equivalent to a network delay.
-    - Only a member that was recently the leader relays proposals, so they are never relayed in a loop.
+    - A proposal is appended or relayed at most once. Time spent in the queue is equivalent to a network delay.
+    - Proposals are only relayed by a member that was recently the leader, which prevents forwarding loops.
 """
 
 from __future__ import annotations
@@ -18,9 +18,10 @@ from zetcd.core.raft.raw_node import RawNode
 from zetcd.core.raft.ready import RefusalReason
 from zetcd.messages.raft import ForwardProposal
 
-#: The queue's size limit. Followers stay far below it, since each gateway waits after a few batches.
+#: The maximum size of the queue. Followers stay well below this limit, because each gateway has only a few batches in
+#: flight.
 DEFERRED_BYTES_MAX: Final = 128 * 1024 * 1024
-#: Overhead of a message, in addition to its proposals.
+#: The per-message overhead, which is added to the size of the proposals.
 _MESSAGE_BYTES: Final = 256
 
 
@@ -28,12 +29,12 @@ class Deferred:
     """A queue of forwarded proposals, in order of arrival."""
 
     def __init__(self, seconds_max: float) -> None:
-        """Start empty. A proposal expires after ``seconds_max``, when its client has stopped waiting."""
+        """Create an empty queue. Proposals expire after ``seconds_max``, by which time the client has given up."""
         self._seconds_max = seconds_max
         #: The deferred messages, each with its expiry time and its size in bytes.
         self.messages: deque[tuple[ForwardProposal, float, int]] = deque()
         self._bytes = 0
-        #: The last time at which this member was known to be the leader.
+        #: The most recent time at which this member was known to be the leader.
         self.led_at = float("-inf")
 
     def offer(self, core: RawNode, message: ForwardProposal, now: float) -> None:
@@ -46,7 +47,7 @@ class Deferred:
             self._bytes += size
 
     def advance(self, core: RawNode, now: float) -> None:
-        """Pass queued proposals to the core for as long as it accepts them."""
+        """Pass queued proposals to the core until it stops accepting them."""
         while self.messages:
             message, expires, size = self.messages[0]
             if now < expires and not self._is_settled(core, message, now):
@@ -55,7 +56,7 @@ class Deferred:
             self._bytes -= size
 
     def _is_settled(self, core: RawNode, message: ForwardProposal, now: float) -> bool:
-        """Offer a message to the core once. Return False if it was refused and should be retried."""
+        """Try to pass a message to the core. Return False if it was rejected and should be retried."""
         refusal = core.step_forwarded(message)
         if refusal is None:
             return True

@@ -1,8 +1,8 @@
-"""Exchanges health reports with peers, and collects the inputs of the health verdict (`zetcd.health`).
+"""Exchanges health reports with peers, and collects the data for the health verdict (`zetcd.health`).
 
-A report travels in a `PeerIntroduction` without URLs, which versions before 0.3.0 ignore silently. Reports do not
-influence consensus. A lost or incorrect report affects only the status that users see, and whether this member steps
-aside.
+Each report is sent in a `PeerIntroduction` with no URLs, which versions before 0.3.0 silently ignore. Reports have no
+effect on consensus. A lost or incorrect report affects only the status shown to users and whether this member sends its
+clients to other members.
 """
 
 from __future__ import annotations
@@ -37,16 +37,16 @@ from zetcd.runtime.peers.links import KIND_CONTROL, PeerLinks
 from zetcd.runtime.peers.times import PeerTimes
 
 _INTERVAL_SECONDS: Final = 0.5
-#: A report stays valid for this long, or for two election timeouts if that is longer.
+#: A health report remains valid for this many seconds or two election timeouts, whichever is longer.
 _FRESH_SECONDS: Final = 2.0
 _WITHOUT_REPORTS: Final = ("", "0.1.0", "0.2.0")
-#: A follower counts as lagging if it lacks entries that were committed this long ago.
+#: A follower is considered to be lagging if it is missing entries that were committed this long ago.
 _BEHIND_SECONDS: Final = 5.0
 _ELECTIONS_SECONDS: Final = 900.0
 
 
 class HealthExchange:
-    """This member's health report, and those of the other members."""
+    """Builds this member's health report, and tracks the reports received from other members."""
 
     def __init__(
         self,
@@ -69,7 +69,7 @@ class HealthExchange:
         self._condition = NodeCondition()
         self._info = LeaderInfo(0, 0, Role.FOLLOWER)
         self._downgrade = DowngradeProgress(0, "")
-        #: The newest report of each member, and when it came.
+        #: The latest report from each member, and the time at which it was received.
         self._reports: dict[NodeID, tuple[MemberReport, float]] = {}
         #: The voters that are serving clients, according to their latest reports.
         self._serving: set[NodeID] = set()
@@ -77,28 +77,28 @@ class HealthExchange:
         self._at_damage_limit: set[NodeID] = set()
         self._next_report = 0.0
         self._committed = Recent(_BEHIND_SECONDS)
-        #: The commit index, paired with the last time at which it was not stalled.
+        #: The commit index, and the most recent time at which commits were not stalled.
         self._progress: tuple[Index, float] = (0, 0.0)
         self._elections = Recent(_ELECTIONS_SECONDS)
         self._election_count = 0
         self._led_term: Term = 0
 
     def set_condition(self, condition: NodeCondition) -> None:
-        """Record the node's condition, as the supervisor reports it."""
+        """Record the node's condition, as reported by the supervisor."""
         self._condition = condition
         self._next_report = 0.0
 
     def set_downgrade(self, progress: DowngradeProgress) -> None:
-        """Record the progress of a downgrade, as the wal actor reports it."""
+        """Record the downgrade progress reported by the wal actor."""
         self._downgrade = progress
 
     def set_lagging(self, *, is_lagging: bool) -> None:
-        """Record whether this member is too far behind to serve. A change is reported to its peers immediately."""
+        """Record whether this member is too far behind to serve clients, and notify peers promptly of a change."""
         if is_lagging != self._is_lagging:
             self._is_lagging, self._next_report = is_lagging, 0.0
 
     def applied_elsewhere(self, core: RawNode, now: float) -> Index | None:
-        """Return the highest applied index among the other serving voters, or None if it is unknown."""
+        """Return the highest applied index among the other voters that are serving clients, or None if unknown."""
         since, histories = now - self._fresh_seconds, (0, core.history.history.id)
         applied = [
             report.applied
@@ -129,12 +129,12 @@ class HealthExchange:
                 self._at_damage_limit.add(report.id)
 
     def changed(self, info: LeaderInfo) -> None:
-        """Send a report at the next tick, because the leader, the membership or the serving state has changed."""
+        """Schedule a report for the next tick after a change in leadership, membership or serving state."""
         self._info = info
         self._next_report = 0.0
 
     def tick(self, core: RawNode, now: float) -> ClusterView | None:
-        """If this member's report is due, send it and return the cluster view for the supervisor."""
+        """Send this member's health report if one is due, and then return the cluster view for the supervisor."""
         if now < self._next_report:
             return None
         self._next_report = now + _INTERVAL_SECONDS
@@ -155,14 +155,14 @@ class HealthExchange:
     def view_without_log(self, now: float) -> ClusterView | None:
         """Like `tick`, but for a member that cannot open its log.
 
-        Such a member may still hold the best data from which to recover the cluster.
+        A member that cannot open its log may still have the best data from which to recover the cluster.
         """
         if now < self._next_report:
             return None
         self._next_report = now + _INTERVAL_SECONDS
         view = self.view(None, now)
         own = replace(view.own, serves_from=None)
-        # Send nothing if there is a leader, because the leader would count this member as a reachable voter.
+        # Do not send the report if there is a leader, because the leader would count this member as a reachable voter.
         if view.members and not any(each.leader for each in view.reports):
             self._send(own)
         return replace(view, own=own)
@@ -176,14 +176,15 @@ class HealthExchange:
         self._reports = {each: held for each, held in self._reports.items() if held[1] >= since}
         self._distances.keep(self._reports)
         heard, table = self._peers.connected(now), self._peers.table.table
-        # Followers of earlier versions exchange no messages, so only an open connection shows that they are up.
+        # Followers running older versions do not send messages to each other, so an open connection is the only sign
+        # that they are up.
         reporting = {each.id for each in table.versions if each.release not in _WITHOUT_REPORTS}
         connected = [
             each.id
             for each in table.members
             if each.name and each.id not in reporting and self._links.is_connected(each.id)
         ]
-        # Members of different histories may have the same id.
+        # Members that belong to different cluster histories can have the same id.
         foreign = {} if core is None else self._foreign(core)
         return ClusterView(
             self._cluster_id,
@@ -198,7 +199,7 @@ class HealthExchange:
     def _foreign(self, core: RawNode) -> dict[NodeID, str]:
         """Return the members that belong to a different cluster history.
 
-        Followers can detect this in each other only through health reports.
+        Health reports are the only way for a follower to detect that another follower has a different history.
         """
         own = core.history.history.id
         reported = {
@@ -270,26 +271,26 @@ class HealthExchange:
         self._elections.note(self._election_count, now)
 
 
-# --- what raft contributes to the rule of `zetcd.health.serving` ----------------------------------
+# --- Raft state used by `zetcd.health.serving` ----------------------------------------------------
 
 
 def contradiction_of(core: RawNode) -> str:
-    """Return why this member must not serve from its log, or an empty string if it may."""
+    """Return the log conflict that prevents this member from serving, or an empty string if there is none."""
     found = core.history.divergence
     if found is None:
         return ""
     return (
-        f"it has committed entries up to index {found.commit}, and the leader {found.leader:x} has "
-        f"committed different entries, starting at index {found.index} or earlier"
+        f"it has committed entries up to index {found.commit}, but leader {found.leader:x} has committed "
+        f"different entries starting at or before index {found.index}"
     )
 
 
 def with_standing(info: LeaderInfo, core: RawNode) -> LeaderInfo:
-    """Return ``info``, extended with the state of the core's log.
+    """Return a copy of ``info`` that includes the state of the core's log.
 
-    A member with an existing log serves once it has applied the commit index that it knew at startup. A member with a
-    new log must apply the commit index at which that log was admitted. A log that began with a backup is exempt,
-    because an administrator chose that data.
+    A member with an existing log starts serving once it has applied all entries that it knew to be committed at
+    startup. A member with a new log must first apply all entries that were committed when that log was admitted. A log
+    restored from a backup is exempt, because an administrator chose that data.
     """
     new_log, serves_from = core.new_log(), info.serves_from
     if serves_from is None and (new_log is None or new_log.restored_revision):
@@ -305,7 +306,7 @@ def with_standing(info: LeaderInfo, core: RawNode) -> LeaderInfo:
 def with_store_kept(info: LeaderInfo, core: RawNode) -> LeaderInfo:
     """Adjust ``info`` after the apply actor restarts.
 
-    If the store was rebuilt, the member does not serve until the new store has caught up with the old one.
+    If the store was rebuilt, the member does not serve clients until the new store has caught up with the old one.
     """
     if info.serves_from is None:
         return info

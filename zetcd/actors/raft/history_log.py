@@ -1,4 +1,4 @@
-"""Logs the cluster histories that this member sees, and stops it if its own was bootstrapped by accident."""
+"""Logs the cluster histories that this member sees, and stops the member after an accidental bootstrap."""
 
 from __future__ import annotations
 
@@ -14,8 +14,8 @@ from zetcd.core.raft.raw_node import RawNode
 from zetcd.errors import ForeignHistory
 from zetcd.messages.raft import Greeting, History, HistoryOrigin
 
-#: The delay before a warning is logged. A lagging member may briefly conclude that a new member on an old version
-#: belongs to another history.
+#: How long to wait before logging a warning. To a lagging member, a new member running an old version can briefly
+#: appear to belong to a different cluster history.
 _PATIENCE_SECONDS: Final = 2.0
 _INTERVAL_SECONDS: Final = 30.0
 _OUTDATED: Final = (
@@ -31,12 +31,12 @@ _BEGINNINGS: Final = {
 
 
 def describe(history: History) -> str:
-    """Return the id of a history, and how and when it began.
+    """Describe a cluster history by its id and by how and when it was created.
 
     >>> describe(History(0xAB, HistoryOrigin.FORCED, began_ms=86_400_000, parent=1))
     '00000000000000ab (forced from 0000000000000001 at 1970-01-02T00:00:00Z)'
     """
-    beginning = _BEGINNINGS.get(history.origin, "begun before version 0.3.0")
+    beginning = _BEGINNINGS.get(history.origin, "created before version 0.3.0")
     if history.parent:
         beginning += f" from {history.parent:016x}"
     if history.began_ms:
@@ -46,7 +46,7 @@ def describe(history: History) -> str:
 
 
 def dismiss_command(config: Config, history: History) -> str:
-    """Return the command that makes this member ignore ``history`` for good."""
+    """Return the command that makes this member permanently ignore ``history``."""
     words = ["zetcdutl", "dismiss-history", f"{history.id:016x}", "--data-dir", config.data_dir]
     if Path(config.wal_dir) != Path(config.data_dir) / "wal":
         words += ["--wal-dir", config.wal_dir]
@@ -54,15 +54,14 @@ def dismiss_command(config: Config, history: History) -> str:
 
 
 def why_stopped(config: Config, own: History, commit: int, older: Greeting) -> str:
-    """Explain that this member stops because it bootstrapped a new cluster while an older one exists."""
+    """Return the shutdown message for a member that bootstrapped a new cluster when one already existed."""
     return (
-        f"this member has the history {describe(own)}, at commit index {commit}. Member {older.sender:x} "
-        f"has the older history {describe(older.history)}{_at(older)}, and lists this member. "
-        "This member's data directory was probably lost or not mounted. Nothing was deleted. "
-        "To return to the older history: move this data directory aside, and start with "
-        "initial-cluster-state=existing and an initial-cluster that names a running member. "
-        f"To keep the new history instead: stop member {older.sender:x}, and run "
-        f"{dismiss_command(config, older.history)}"
+        f"this member belongs to cluster history {describe(own)}, at commit index {commit}. Member "
+        f"{older.sender:x} belongs to the older history {describe(older.history)}{_at(older)}, and lists this "
+        "member as part of its cluster. This member's data directory was probably lost or not mounted. Nothing "
+        "was deleted. To rejoin the older history, move this data directory aside and restart with "
+        "initial-cluster-state=existing and an initial-cluster that includes a running member. To keep the new "
+        f"history instead, stop member {older.sender:x} and run {dismiss_command(config, older.history)}"
     )
 
 
@@ -71,21 +70,21 @@ def _at(member: Greeting) -> str:
 
 
 class HistoryLog:
-    """Logs the histories that the raft core has encountered."""
+    """Logs the cluster histories that the Raft core has encountered."""
 
     def __init__(self, config: Config) -> None:
         self._config = config
         self._log = structlog.get_logger()
         self._logged_id = 0
         self._is_outdated = False
-        #: When the next warning is due, or None if there is nothing to warn about.
+        #: The time at which the next warning is due, or None if there is nothing to warn about.
         self._next_warning: float | None = None
 
     def check(self, core: RawNode, now: float) -> None:
-        """Write the log lines that are due.
+        """Log any change in the cluster history, and any warnings that are due.
 
         Raises:
-            ForeignHistory: this member's history was bootstrapped by accident.
+            ForeignHistory: this member accidentally bootstrapped a new cluster.
         """
         state = core.history
         if core.must_stop and state.older is not None:
@@ -107,7 +106,7 @@ class HistoryLog:
             self._warn(core)
 
     def removed(self, core: RawNode, sender: Greeting | None) -> None:
-        """Warn if a forced new cluster has excluded this member, and lacks entries that this member committed."""
+        """Warn if the cluster was forcibly recreated without this member and is missing its committed entries."""
         if sender is None or sender.history.origin is not HistoryOrigin.FORCED:
             return
         is_left_behind = sender.history.id != core.history.history.id
@@ -118,7 +117,7 @@ class HistoryLog:
                 commit_index=core.committed,
                 fork_index=sender.history.fork_index,
                 its_history=describe(sender.history),
-                mend="keep its data directory; zetcdutl export saves its keys",
+                mend="keep this member's data directory; use zetcdutl export to save its keys",
             )
 
     def _warn(self, core: RawNode) -> None:
@@ -129,8 +128,9 @@ class HistoryLog:
                 commit_index=found.commit,
                 differs_at=found.index,
                 leader=f"{found.leader:016x}",
-                mend="stop this member and keep its data directory: it may hold the only copy of "
-                "acknowledged writes (zetcdutl export). Then see 'An old disk' in `zetcd manual troubleshooting`",
+                mend="stop this member and keep its data directory, which may contain the only copy of some "
+                "acknowledged writes (use zetcdutl export to save them). Then see 'An old disk' in "
+                "`zetcd manual troubleshooting`",
             )
         for each in core.foreign():
             self._log.warning(
@@ -140,5 +140,5 @@ class HistoryLog:
                 its_commit_index=each.commit,
                 history=describe(core.history.history),
                 commit_index=core.committed,
-                mend="stop the member whose history you do not want, and keep its data directory",
+                mend="stop the member that has the unwanted history, but keep its data directory",
             )

@@ -1,7 +1,7 @@
 """Checks that the wal and apply actors are alive, and reports the result to the raft core.
 
-The pure modules `zetcd.core.raft.liveness` and `zetcd.core.raft.fitness` decide; this module sends the probes and
-queries the kernel. It must never block, because it runs in the loop that sends heartbeats.
+The decision logic is in the side-effect-free modules `zetcd.core.raft.liveness` and `zetcd.core.raft.fitness`. This
+module sends the probes and queries the kernel. It must never block, because it runs in the loop that sends heartbeats.
 """
 
 from __future__ import annotations
@@ -25,36 +25,38 @@ class LivenessCheck:
     """Probes the wal and apply actors, and records their responses."""
 
     def __init__(self, mailbox: Mailbox, config: Config) -> None:
-        """Start as if both actors had just responded."""
+        """Initialize the check as if the wal and apply actors had both just responded."""
         self._mailbox = mailbox
         self._log = structlog.get_logger()
         self._liveness = Liveness(
             silence_ticks_max=config.election_ticks(),
             unstable_ticks_max=config.unstable_ticks_max(),
         )
-        #: These track how long each actor has been silent. Every message from the actor must be recorded here.
+        #: Trackers for the time since the last message from each actor. Every message from the wal and apply actors
+        #: must be recorded here.
         self.wal, self.apply = self._liveness.wal, self._liveness.apply
         #: The pid of the wal actor, or 0 until it is known.
         self.wal_pid = 0
         self._apply_pid = 0
         self._was_fit = True
         self._repair = ""
-        #: The kind of stall that made this member step aside, or an empty string if there is none.
+        #: The kind of stall that caused this member to send its clients elsewhere, or an empty string if there is none.
         self.stall = ""
 
     def set_repairing(self, repairing: Repairing) -> None:
-        """Record the repair that the supervisor reports."""
+        """Record the repair status reported by the supervisor."""
         self._repair = f"it repairs its {repairing.part}" if repairing.part else ""
 
     @property
     def is_repairing(self) -> bool:
-        """Whether the supervisor reports a repair."""
+        """Whether the supervisor has reported that a repair is in progress."""
         return bool(self._repair)
 
     def apply_started(self) -> None:
-        """Probe a new apply process to learn its pid.
+        """Probe a newly started apply process to get its pid.
 
-        Only silent actors are probed otherwise, so the pid of a busy one would stay unknown.
+        Regular probes are sent only to actors that have gone quiet, so a busy actor would otherwise never report its
+        pid.
         """
         self.apply.heard()
         self._mailbox.send(APPLY, LivenessQuery())
@@ -69,7 +71,7 @@ class LivenessCheck:
             self.apply.heard()
 
     def tick(self, core: RawNode) -> None:
-        """Probe the silent actors, and tell the core whether this node is fit to lead."""
+        """Probe any actors that have gone quiet, and tell the core whether this node is fit to lead."""
         questions = self._liveness.tick()
         if questions.wal:
             self._mailbox.send(WAL, LivenessQuery())
@@ -94,8 +96,8 @@ class LivenessCheck:
         return self.wal_pid != 0 and is_stopped(self.wal_pid)
 
     def apply_activity(self) -> Activity | None:
-        """Return the activity of the apply process, or None if it is unknown."""
-        # The simulator runs all actors in one process, where the kernel would report the raft actor's own activity.
+        """Return a sample of the apply process's activity from the kernel, or None if it is unavailable."""
+        # The simulator runs all actors in one process, so the kernel would report the raft actor's own activity.
         return None if self._apply_pid in (0, os.getpid()) else activity_of(self._apply_pid)
 
     def _is_apply_busy(self) -> bool:

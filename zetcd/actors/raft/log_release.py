@@ -1,11 +1,13 @@
-"""Coordinates log truncation between the wal actor and the raft core; part of the raft actor.
+"""The part of the raft actor that coordinates log truncation between the wal actor and the raft core.
 
 1. The wal actor reports that a checkpoint mark is durable.
 2. The raft core starts offering that checkpoint to peers.
-3. `LogRelease` tells the wal actor which entries are no longer needed, and it deletes their segments.
+3. The raft actor sends `LogRelease` to indicate which entries are no longer needed, and the wal actor deletes the
+   segments that contain them.
 4. The raft core drops the deleted entries.
 
-This order ensures that no peer is offered a snapshot whose following entries are about to be deleted.
+This order ensures that a peer is never offered a snapshot when the entries that follow the snapshot are about to be
+deleted.
 """
 
 from __future__ import annotations
@@ -18,7 +20,7 @@ from zetcd.messages.snapshot import CheckpointMarked, LogRelease
 
 
 class RaftLogRelease:
-    """Keeps the raft core's log in step with the log on disk. The core may be created later."""
+    """Keeps the raft core's log in sync with the log on disk. Can be used before the core is created."""
 
     def __init__(self, send_to_wal: Callable[[LogRelease], bool]) -> None:
         self._send = send_to_wal
@@ -27,20 +29,20 @@ class RaftLogRelease:
         self._told: Index = 0
 
     def marked(self, core: RawNode | None, marked: CheckpointMarked) -> None:
-        """Record the wal actor's report that a checkpoint mark is durable, or that segments were deleted."""
+        """Handle a report from the wal actor that a checkpoint mark is durable or that segments were deleted."""
         self._marked = marked
         if core is not None:
             self.core_started(core)
 
     def core_started(self, core: RawNode) -> None:
-        """Pass the newest checkpoint mark to the new core, and tell the wal actor which entries it may release."""
+        """Pass the latest checkpoint mark to the new core, and tell the wal actor which entries it can delete."""
         if self._marked is not None:
             core.snapshot_available(self._marked.snapshot)
             self.compact(core)
         self.tell(core)
 
     def compact(self, core: RawNode) -> None:
-        """Compact the core's log to match the log on disk, once the core knows that the entries are applied."""
+        """Compact the core's log to match the log on disk, once the core knows the entries have been applied."""
         if self._marked is None:
             return
         index = self._marked.first_index - 1
@@ -48,7 +50,7 @@ class RaftLogRelease:
             self._marked = None
 
     def tell(self, core: RawNode) -> None:
-        """Tell the wal actor up to which index it may release the log, if that index has risen."""
+        """Notify the wal actor when more of the log becomes safe to delete."""
         index = core.release_index()
         if index > self._told and self._send(LogRelease(index)):
             self._told = index

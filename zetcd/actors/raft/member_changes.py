@@ -1,7 +1,7 @@
-"""How the leader's raft actor handles a requested membership change.
+"""Handles membership change requests in the leader's raft actor.
 
-This module collects the inputs for the rules in `zetcd.core.membership` from the raft core, the member table and the
-peers. Only the leader decides, and its decision applies to every member.
+The validation rules are in `zetcd.core.membership`; this module collects their inputs from the raft core, the member
+table and the peers. Only the leader validates a change, and its decision is binding on all members.
 """
 
 from __future__ import annotations
@@ -22,33 +22,34 @@ from zetcd.messages.raft import ConfChange, ConfChangeType, EntryType
 from zetcd.runtime.peers.links import KIND_CONTROL, PeerLinks
 from zetcd.telemetry.metrics import sample
 
-#: The number of election timeouts after which a failed leadership transfer is retried, if the leader is still a member.
+#: How many election timeouts to wait before retrying a failed leadership transfer, if the leader has not been removed
+#: by then.
 _HAND_OVER_AGAIN: Final = 5
 
 
 class MemberChanges:
-    """Forwards membership changes to the leader. On the leader, validates and proposes them."""
+    """Forwards membership changes to the leader, or validates and proposes them if this member is the leader."""
 
     def __init__(self, config: Config, peers: Peers, links: PeerLinks, route: AnswerRoute) -> None:
         self._peers = peers
         self._links = links
         self._route = route
         self._node_id = config.member_id()
-        #: Whether this member is stopping, and so no longer decides on membership changes.
+        #: Whether this member is shutting down, in which case it no longer approves membership changes.
         self.is_stopping = False
         self._rules = Rules(
             is_strict=config.strict_reconfig_check, learners_max=config.max_learners
         )
         self._election_seconds = config.election_timeout / 1000
-        #: Deadline for this leader to hand over leadership before it allows its own removal.
+        #: Deadline for transferring leadership. Once it has passed, the leader allows its own removal anyway.
         self._hand_over_until = float("-inf")
-        #: The number of learner promotions that were proposed.
+        #: The number of learner promotions proposed so far.
         self._promoted = 0
-        #: The number of refused promotions, by reason.
+        #: The number of rejected learner promotions, by reason.
         self._not_promoted: dict[str, int] = {}
 
     def ask(self, core: RawNode | None, leader: NodeID, change: ChangeMember, now: float) -> None:
-        """Pass a local client's membership change to the leader."""
+        """Forward a membership change request from a local client to the leader."""
         if leader in (0, self._node_id):
             self.decide(core, leader, change, now)
         elif not self._links.send(leader, encode(change), kind=KIND_CONTROL):
@@ -57,12 +58,12 @@ class MemberChanges:
     def decide(
         self, core: RawNode | None, leader: NodeID, change: ChangeMember, now: float
     ) -> None:
-        """Append a membership change to the log, or respond with the reason for refusing it."""
+        """Append a membership change to the log, or reject it with an error response."""
         error: ZetcdError | None
         if core is None or not leader:
             error = NoLeader()
         elif self.is_stopping:
-            error = NotLeader("it is stopping")
+            error = NotLeader("the member is shutting down")
         else:
             error = self._counted(core, change.change, now)
         if error is not None:
@@ -74,7 +75,7 @@ class MemberChanges:
         )
 
     def _counted(self, core: RawNode, change: ConfChange, now: float) -> ZetcdError | None:
-        """Propose a change. Return the reason for a refusal, or None."""
+        """Propose a membership change. Return the error if it is rejected, or None on success."""
         refusal = self._propose(core, change, now)
         if core.is_leader and change.type is ConfChangeType.ADD_NODE and not change.context:
             if refusal is None:
@@ -84,7 +85,7 @@ class MemberChanges:
         return refusal
 
     def metrics(self) -> tuple[Figure, ...]:
-        """Return the outcomes of learner promotions, for /metrics."""
+        """Return the counts of successful and failed learner promotions, for /metrics."""
         return (
             sample("etcd_server_learner_promote_successes", self._promoted),
             *(
@@ -104,17 +105,17 @@ class MemberChanges:
         except ZetcdError as error:
             return error
         except DECODE_ERRORS as error:
-            return InvalidArgument(f"the change cannot be decoded: {error}")
+            return InvalidArgument(f"cannot decode the membership change: {error}")
         is_own_end = change.type is ConfChangeType.REMOVE_NODE and change.node_id == core.node_id
         if is_own_end and self._hands_over(core, now):
-            return NotLeader("the leader must transfer its leadership before it is removed")
+            return NotLeader("the leader must transfer leadership before it can be removed")
         refusal = core.propose([(EntryType.CONF_CHANGE, encode(change))])
         if refusal is None:
             return None
         return RequestTooManyRequests(refusal.name.lower().replace("_", " "))
 
     def _standing(self, status: CoreStatus, table: MemberTable, now: float) -> LeaderView:
-        # A member with a new log is reachable, but cannot vote yet.
+        # Members with a new log are excluded because they cannot vote yet, even though they are reachable.
         recovering = {peer.node_id for peer in status.progress if peer.is_recovering}
         return LeaderView(
             members=table.members,
@@ -126,10 +127,10 @@ class MemberChanges:
         )
 
     def _hands_over(self, core: RawNode, now: float) -> bool:
-        """Try to transfer leadership for up to one election timeout; return whether the attempt continues.
+        """Try to transfer leadership for up to one election timeout. Return True while still trying.
 
-        A leader steps down once its own removal is committed. If the others missed that commit, they could still
-        need the vote of a member that is gone.
+        A leader steps down as soon as its own removal is committed. If the other members missed that commit, they might
+        still need the removed member's vote to elect a new leader.
         """
         if now >= self._hand_over_until + _HAND_OVER_AGAIN * self._election_seconds:
             self._hand_over_until = now + self._election_seconds
@@ -140,7 +141,7 @@ class MemberChanges:
 def _is_table_of(table: MemberTable, status: CoreStatus) -> bool:
     """Return whether the apply actor's member table matches the raft core's membership.
 
-    A restarted raft actor has not received a table yet.
+    Right after a restart, the raft actor does not have a member table yet.
     """
     voters = tuple(each.id for each in table.members if not each.is_learner)
     learners = tuple(each.id for each in table.members if each.is_learner)

@@ -1,4 +1,4 @@
-"""Collects the raft actor's metrics. Counting must be cheap, so that it does not delay heartbeats."""
+"""Collects the raft actor's metrics. Updates must be cheap to avoid delaying heartbeats."""
 
 from __future__ import annotations
 
@@ -15,12 +15,12 @@ from zetcd.telemetry.metrics import Histogram, histogram_sample, sample
 
 _ROUND_TRIP = "etcd_network_peer_round_trip_time_seconds"
 _LATENESS = "zetcd_raft_tick_lateness_seconds"
-#: The number of ticks from which the heartbeat jitter in the status is computed. They cover a few minutes.
+#: The number of recent ticks (a few minutes' worth) used to compute the heartbeat jitter shown in the status.
 _LATENESS_SAMPLES_MAX: Final = 4_096
 
 
 class _Peer:
-    """Counters of the traffic to and from one peer."""
+    """Traffic counters for a single peer."""
 
     __slots__ = ("failures", "heard_at", "heartbeat_at", "received", "round_trip", "sent")
 
@@ -29,16 +29,16 @@ class _Peer:
         self.received = 0
         self.failures = 0
         self.heard_at = float("-inf")
-        #: When the unanswered heartbeat was sent; 0 if there is none.
+        #: The time at which the outstanding heartbeat was sent, or 0 if there is none.
         self.heartbeat_at = 0.0
         self.round_trip = Histogram.of(_ROUND_TRIP)
 
 
 class RaftMetrics:
-    """The counters and histograms of one raft actor."""
+    """The raft actor's counters and histograms."""
 
     def __init__(self, node_id: NodeID, active_seconds: float) -> None:
-        """A peer counts as active for ``active_seconds`` after its last message."""
+        """A peer is considered active for ``active_seconds`` after its most recent message."""
         self._node_id = node_id
         self._active_seconds = active_seconds
         self._peers: dict[NodeID, _Peer] = {}
@@ -48,7 +48,7 @@ class RaftMetrics:
         self._reads_failed = 0
         self._lateness = Histogram.of(_LATENESS)
         self._lateness_ms: deque[float] = deque(maxlen=_LATENESS_SAMPLES_MAX)
-        #: The duration of the log's last fdatasync.
+        #: The duration of the most recent fdatasync call on the log.
         self.fsync_us = 0
 
     def _peer(self, node_id: NodeID) -> _Peer:
@@ -94,7 +94,7 @@ class RaftMetrics:
         self._reads_failed += 1
 
     def set_members(self, node_ids: tuple[NodeID, ...]) -> None:
-        """Record the current peers, and drop the metrics of former ones."""
+        """Set the current members, and drop the metrics for any that have been removed."""
         self._members = node_ids
         self._peers = {each: peer for each, peer in self._peers.items() if each in node_ids}
 
@@ -123,8 +123,8 @@ class RaftMetrics:
         )
 
     def facts(self, status: CoreStatus, tick_seconds: float) -> tuple[tuple[str, str], ...]:
-        """Return role, fitness and heartbeat jitter for `zetcd status`."""
-        # Take only the slowest thousandth, because sorting all ticks would delay writes by half a millisecond.
+        """Return this member's role, fitness to lead and heartbeat jitter for `zetcd status`."""
+        # Select only the slowest 0.1% of ticks, because sorting all of them would delay writes by half a millisecond.
         late = nlargest(-(-len(self._lateness_ms) // 1000), self._lateness_ms) or [0.0]
         return (
             ("applied", str(status.applied)),
@@ -150,7 +150,7 @@ class RaftMetrics:
 
 
 def status_answer(request_id: RequestID, node_id: NodeID, status: CoreStatus | None) -> RaftStatus:
-    """Return the response to `RaftStatusRequest`, even if the core does not exist yet."""
+    """Build the response to a `RaftStatusRequest`. Works even before the core has been created."""
     if status is None:
         return RaftStatus(request_id, node_id, 0, 0, Role.FOLLOWER, 0, 0, 0)
     return RaftStatus(

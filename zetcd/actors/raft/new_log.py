@@ -1,8 +1,10 @@
-"""Explains why a member is not serving yet, and what to do about it. It never advises deleting data.
+"""Messages that explain why a member is not serving yet and what to do about it.
 
-A member with a new Raft log writes the explanation to its log output. Every member without a leader shows it in
-``/readyz``. This module contains only the texts; `zetcd.core.raft.recovery` decides when a new log counts towards a
-quorum.
+These messages never recommend deleting data.
+
+A member with a new Raft log reports the explanation in its log output, and any member that has no leader shows it in
+``/readyz``. This module only provides the messages; `zetcd.core.raft.recovery` decides when a member with a new log
+counts toward the quorum.
 """
 
 from __future__ import annotations
@@ -22,7 +24,7 @@ from zetcd.core.raft.recovery import NewLog
 from zetcd.messages.node import LeaderInfo, Role
 from zetcd.runtime.mailbox import Mailbox
 
-#: The delay before the first notice, so that a cluster that is still starting logs none.
+#: How long to wait before the first warning, so that nothing is logged during normal cluster startup.
 _PATIENCE_SECONDS: Final = 5.0
 _INTERVAL_SECONDS: Final = 30.0
 _TELLING_SECONDS: Final = 1.0
@@ -31,15 +33,15 @@ _FOUNDERS_MISSING: Final = (
     "waits for founding members: the first election begins when each of them has been heard"
 )
 _FOUNDERS_ADVICE: Final = (
-    "start them, and check that their peer URLs resolve and can be reached. If the cluster has served "
-    "before, keep every data directory: one of them may hold the only copy. Only if it has never served, "
-    "and a member cannot be started: bootstrap the cluster in new data directories, and leave that "
-    "member out of initial-cluster"
+    "start the missing members, and check that their peer URLs resolve and are reachable. If the cluster has "
+    "been in service before, keep every data directory, because one of them may contain the only copy of the "
+    "data. Take the following step only if the cluster has never been in service and a member cannot be "
+    "started: remove that member from initial-cluster, and bootstrap the cluster in new data directories"
 )
-#: This advice is given only for a log that holds no data.
+#: This advice is only given when the member's log contains no data.
 _JOIN_INSTEAD: Final = (
-    "If the others have a leader, this member's initial-cluster is outdated and gave it other ids: "
-    "move its empty data directory aside, and start it with initial-cluster-state=existing"
+    "If the other members have a leader, this member derived the wrong ids from an outdated initial-cluster "
+    "setting. In that case, move its empty data directory aside and start it with initial-cluster-state=existing"
 )
 _OLDER_HISTORY: Final = (
     "this member's log is new, but a history that lists it exists already: it founds no second one. "
@@ -50,8 +52,9 @@ _NO_LEADER: Final = (
     "It has no vote until a leader has sent it everything again, and there is no leader"
 )
 _NO_LEADER_ADVICE: Final = (
-    "start the missing members. If most members have lost their data directories: stop all members, and continue "
-    "with one that has its data (zetcdutl force-new-cluster) or with a backup (zetcdutl snapshot restore)"
+    "start the missing members. If a majority of the members have lost their data directories, stop all members "
+    "and recover the cluster from a member that still has its data (zetcdutl force-new-cluster) or from a "
+    "backup (zetcdutl snapshot restore)"
 )
 _OUTDATED: Final = (
     "this member's log is outdated: another member knows of a newer one. "
@@ -62,30 +65,30 @@ _RESTORED_ALONE: Final = (
     "This one takes no writes and no linearizable reads"
 )
 _RESTORED_ALONE_ADVICE: Final = (
-    "to go back to the backup, stop the other members and restore the same file there, with the same options, "
-    "into new data directories. Only if they have a leader (zetcdctl status) and you want their data: "
-    "move this member's data directory aside and start it again"
+    "to roll back to the backup, stop the other members and restore the same file on each of them, using the "
+    "same options and new data directories. To keep their data instead, first confirm that they have a leader "
+    "(zetcdctl status), and only then move this member's data directory aside and restart it"
 )
 _RESTORED_DIFFERENTLY: Final = (
     "the members were not all restored from the same backup: they found no cluster, and take no writes. "
     "A restored member does not fill an empty one"
 )
 _RESTORED_DIFFERENTLY_ADVICE: Final = (
-    "stop the members that are empty or have the wrong backup, and restore or import the same file "
-    "there, with the same options, into new data directories. Do not start a restored member without its "
-    "data: empty members would bootstrap an empty cluster"
+    "stop the members that are empty or were restored from the wrong backup, and restore or import the same "
+    "file on each of them, using the same options and new data directories. Do not start a restored member "
+    "without its data, because the empty members would then bootstrap an empty cluster"
 )
 _NOT_ADMITTED: Final = (
     "this member's log is new, and the leader has not admitted it yet: it has no vote"
 )
 _NOT_ADMITTED_ADVICE: Final = (
-    "wait while it is catching up. If that does not help, start the members that are down, and upgrade a "
-    "leader of version 0.1.0"
+    "wait for this member to catch up. If the problem persists, start any members that are down, and upgrade "
+    "the leader if it is running version 0.1.0"
 )
 
 
 def _is_any_restored(core: RawNode, waiting: NewLog) -> bool:
-    """Return whether this log is refused by a founding member that was restored and still awaits its peers."""
+    """Return whether this log was rejected by a restored founding member that is still waiting for its peers."""
     heard = [each for each in map(core.greeting_of, waiting.refusing) if each is not None]
     return any(each.history.digest and not each.history.logs for each in heard)
 
@@ -93,7 +96,7 @@ def _is_any_restored(core: RawNode, waiting: NewLog) -> bool:
 class NewLogNotice:
     """Periodically logs why a member with a new log cannot vote yet.
 
-    While there is no leader, it also logs which members are missing.
+    While there is no leader, the warning also lists the missing members.
     """
 
     def __init__(self, peers: Peers, mailbox: Mailbox, config: Config, now: float) -> None:
@@ -104,7 +107,7 @@ class NewLogNotice:
         self._next_word = now + _PATIENCE_SECONDS
         self._mailbox = mailbox
         self._gateways = gateway_addresses(config)
-        #: The last notice to the gateways. It is repeated, because a gateway may have restarted.
+        #: The most recent notification sent to the gateways. It is resent periodically in case a gateway has restarted.
         self._told = LeaderInfo(0, 0, Role.FOLLOWER)
         self._next_telling = now
 
@@ -131,8 +134,8 @@ class NewLogNotice:
                 member=f"{older.sender:016x}",
                 its_history=describe(older.history),
                 its_commit_index=older.commit,
-                mend=f"{_NO_LEADER_ADVICE}. {_JOIN_INSTEAD}. To bootstrap an empty cluster anyway, stop that "
-                f"member and this one, and run {dismiss}",
+                mend=f"{_NO_LEADER_ADVICE}. {_JOIN_INSTEAD}. To bootstrap an empty cluster anyway, stop both "
+                f"this member and the one identified in this warning, then run {dismiss}",
             )
         elif waiting.refusing and (waiting.restored_revision or _is_any_restored(core, waiting)):
             self._explain_restore(core, waiting)
@@ -143,9 +146,9 @@ class NewLogNotice:
             self._log.warning(_NO_LEADER, missing=missing, mend=_NO_LEADER_ADVICE)
 
     def _explain_restore(self, core: RawNode, waiting: NewLog) -> None:
-        """Log why members that were restored from a snapshot and other members refuse each other.
+        """Log why the members that were restored from a snapshot cannot form a cluster with the others.
 
-        A member can join only a cluster that has already started serving.
+        A member can only join a cluster after that cluster has started serving.
         """
         heard = [each for each in map(core.greeting_of, waiting.refusing) if each is not None]
         others = self._names(waiting.refusing)
@@ -165,8 +168,8 @@ class NewLogNotice:
     def _missing(self, core: RawNode, waiting: NewLog | None, now: float) -> tuple[str, ...]:
         """Return the members that this member is waiting for.
 
-        During bootstrap, these are the founders that have not accepted its log. Otherwise they are the unreachable
-        voters.
+        During bootstrap, the member waits for the founders that have not accepted its log yet. At other times, it waits
+        for the voters that are unreachable.
         """
         if waiting is not None and waiting.missing and not waiting.refusing:
             return self._names(waiting.missing)
@@ -181,7 +184,7 @@ class NewLogNotice:
                 self._mailbox.send(gateway, info)
 
     def facts(self, core: RawNode) -> tuple[tuple[str, str], ...]:
-        """Return the members that a new log is waiting for, for `zetcd status`."""
+        """Return the `zetcd status` fields that list the peers that a member with a new log is waiting for."""
         waiting = core.new_log()
         if waiting is None:
             return ()

@@ -14,24 +14,32 @@ from zetcd.messages.health import Distance
 
 
 class PeerLog:
-    """Writes one line for each change. Events that etcd also logs use its words, which administrators search for."""
+    """Logs one line per peer state change.
+
+    Events that etcd also logs use etcd's wording, because that is what administrators search for.
+    """
 
     def __init__(self, silent_seconds: float, connect_seconds: float) -> None:
-        """A member counts as lost after ``silent_seconds``, and connecting to it may take ``connect_seconds``."""
+        """Set the timeouts used to detect unreachable peers.
+
+        A peer is considered unreachable if it sends nothing for ``silent_seconds``. Connecting to a peer may take up to
+        ``connect_seconds``.
+        """
         self._silent_seconds = silent_seconds
         self._connect_seconds = connect_seconds
         self._log = structlog.get_logger()
-        #: When each member's last message arrived, as of the previous check.
+        #: The arrival time of each member's latest message, as of the previous check.
         self._heard_at: dict[NodeID, float] = {}
         self._active: set[NodeID] = set()
         self._off: set[NodeID] = set()
-        #: When to warn of each active member that has no outgoing connection; infinite after the warning.
+        #: The time at which to warn about each active peer that has no outgoing connection. Set to infinity once the
+        #: warning has been logged.
         self._warn_at: dict[NodeID, float] = {}
 
     def check(
         self, members: Iterable[Member], heard_at: Mapping[NodeID, float], now: float
     ) -> None:
-        """Log the members that have become unreachable, or reachable again."""
+        """Log any members that have become unreachable or have become reachable again."""
         known = {each.id: each for each in members if each.id in heard_at}
         active = {each for each in known if now - heard_at[each] < self._silent_seconds}
         for each in sorted((active ^ self._active) & known.keys()):
@@ -47,7 +55,7 @@ class PeerLog:
     def check_connections(
         self, members: Iterable[Member], is_connected: Callable[[NodeID], bool], now: float
     ) -> None:
-        """Warn once of each member that `check` finds active, but to which this member cannot connect."""
+        """Warn once per peer if this member cannot connect to it even though `check` considers it active."""
         before, self._warn_at = self._warn_at, {}
         for each in members:
             if each.id not in self._active or is_connected(each.id):
@@ -60,7 +68,8 @@ class PeerLog:
                     member=f"{each.id:016x}",
                     peer_name=each.name,
                     peer_urls=each.peer_urls,
-                    hint="this member hears the peer but cannot connect to it; check its URLs and the firewalls",
+                    hint="this member is receiving messages from the peer but cannot connect to it; check "
+                    "the peer's URLs and any firewall rules",
                 )
 
     def check_clocks(self, distances: Iterable[Distance]) -> None:

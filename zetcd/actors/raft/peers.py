@@ -1,12 +1,12 @@
-"""The raft actor's peer handling outside the Raft protocol: addresses, introductions and rejections.
+"""Handles peer communication outside the Raft protocol: addresses, introductions and rejections.
 
-- Links follow the member table, and the URLs that members announce (`PeerTable`).
-- The supervisor resolves the host names in those URLs (`AddressBook`).
-- This member sends its address to peers that have just become reachable, or are silent (`PeerIntroduction`).
-- A removed member is told of its removal, and is otherwise ignored (`PeerRejected`).
+- Connections are kept in sync with the member table and with the URLs that members announce (`PeerTable`).
+- The supervisor resolves the host names in peer URLs (`AddressBook`).
+- This member sends its address to peers that are unresponsive or have just become reachable (`PeerIntroduction`).
+- A removed member is notified of its removal and otherwise ignored (`PeerRejected`).
 - A node that is about to join can request the member list (`MembersQuery`).
 
-This code must never wait. It must also limit the rate of its answers, because anybody can send frames.
+This code must never block. It must also rate-limit its responses, because anyone can send it frames.
 """
 
 from __future__ import annotations
@@ -48,28 +48,28 @@ from zetcd.runtime.peers.times import PeerTimes
 _JOIN_DECODER: Final = UnionDecoder(PeerJoin)
 _CONTROL_DECODER: Final = UnionDecoder(PeerControl | DigestQuery | DigestResult)
 
-#: The minimum interval between warnings about a peer. Without it, every heartbeat would cause a warning.
+#: The minimum interval between peer warnings. Without this limit, every heartbeat would trigger a warning.
 _WARNING_INTERVAL_SECONDS: Final = 5.0
-#: The interval at which this member's address is resent to a silent member.
+#: How often this member resends its address to an unresponsive peer.
 _INTRODUCTION_INTERVAL_SECONDS: Final = 1.0
-#: This member's address is sent to a newly reachable peer within this time.
+#: The maximum delay before this member sends its address to a peer that has just become reachable.
 _NEW_LINK_SECONDS: Final = 0.05
-#: The shortest time between two messages that tell a member that it was removed.
+#: The minimum interval between messages notifying a member that it has been removed.
 _REJECTION_INTERVAL_SECONDS: Final = 0.5
-#: How long the last commit is resent to a removed member, so that it learns of its removal.
+#: How long to keep resending the final commit update to a removed member, so that it learns of its removal.
 _FAREWELL_SECONDS: Final = 0.8
-#: The interval at which that commit is resent.
+#: How often the final commit update is resent to a removed member.
 _FAREWELL_INTERVAL_SECONDS: Final = 0.1
-#: The minimum interval between answers to join queries, across all joining nodes.
+#: The minimum interval between responses to join queries, across all joining nodes.
 _ANSWER_INTERVAL_SECONDS: Final = 0.1
 #: The interval between runs of `Peers._maintain_links`.
 _CARE_INTERVAL_SECONDS: Final = 1.0
-#: The maximum number of non-members that are remembered as senders.
+#: The maximum number of non-member senders to keep track of.
 _SENDERS_MAX: Final = 64
 
 
 def _advertises_a_place(config: Config) -> bool:
-    """Return whether other members could use the advertised URLs. The defaults point to localhost."""
+    """Return whether the advertised URLs are usable by other members. The default URLs point to localhost."""
     for url in config.initial_advertise_peer_urls:
         address = parse_url(url, PEER_SCHEMES)
         if address.is_any_host or (address.is_loopback and url not in config.listen_peer_urls):
@@ -97,30 +97,30 @@ class Peers:
         self._addresses = AddressBook()
         self._stalls = Stalls(PeerTimes.of(config))
         self._next_care = now
-        #: The URL that currently works, for each member that has several URLs.
+        #: The URL currently in use for each member that has more than one.
         self._in_use: dict[NodeID, str] = {}
         for member_id, urls in config.identity.peers if config.identity is not None else ():
             if member_id != self._node_id:
-                # Add the known URLs now, so that a joining node can answer the leader before the leader has introduced
-                # itself.
+                # Add the known URLs up front, so that a joining node can respond to the leader before receiving the
+                # leader's introduction.
                 self.table.introduce(PeerIntroduction(member_id, urls))
-        #: When the last frame from each sender arrived.
+        #: The arrival time of the latest frame from each sender.
         self.heard_at: dict[NodeID, float] = {}
         #: The ids of the removed members.
         self.removed: frozenset[NodeID] = frozenset()
-        #: The newest commit update that was sent to each peer, encoded.
+        #: The latest commit update sent to each peer, in encoded form.
         self.last_news: dict[NodeID, bytes] = {}
-        #: Recently removed members, each with the time until which it stays a peer.
+        #: Recently removed members, each with the time at which it will be disconnected.
         self._leaving: dict[NodeID, tuple[Member, float]] = {}
         self._next_farewell = now
         self._next_introduction = now + _INTRODUCTION_INTERVAL_SECONDS
         self._next_link_check = self._next_introduction
-        #: The raft core, which provides this member's history; see `await_core`.
+        #: The raft core, which identifies the cluster history that this member belongs to; see `await_core`.
         self._core: RawNode | None = None
         self._awaits_core = False
-        #: The members that were sent this member's address since they became reachable.
+        #: The peers to which this member has sent its address since they last became reachable.
         self._greeted: set[NodeID] = set()
-        #: The introduction that is sent to other members.
+        #: The message with which this member announces its address to its peers.
         self._introduction = self._own_introduction()
         self._next_rejection = now
         self._next_answer = now
@@ -131,9 +131,9 @@ class Peers:
         self._next_warning = 0.0
 
     def await_core(self) -> None:
-        """Send nothing until `core_started` is called.
+        """Suppress outgoing messages until `core_started` is called.
 
-        The greeting comes from the core, and peers assume that a member without one runs an old version.
+        The core supplies the greeting, and peers assume that a member that sends no greeting is running an old version.
         """
         self._awaits_core = True
 
@@ -146,9 +146,9 @@ class Peers:
         return None if self._core is None else self._core.greeting_for(peer)
 
     def is_of_history(self, core: RawNode, sender: NodeID, message: Message, now: float) -> bool:
-        """Return whether a control message belongs to this cluster history.
+        """Return whether a control message comes from the cluster history that this member belongs to.
 
-        If it does not, tell the sender which history this member belongs to.
+        If the sender belongs to a different history, reply with a greeting that identifies this member's history.
         """
         if isinstance(message, PeerRejected):
             return core.may_remove(message.greeting)
@@ -159,7 +159,7 @@ class Peers:
         return not core.is_foreign(sender)
 
     def meet_other_cluster(self, frame: PeerFrame) -> None:
-        """Handle a control frame from another cluster, in which some member has the same id as this member."""
+        """Handle a control frame from a different cluster that has a member with the same id as this one."""
         try:
             message = _CONTROL_DECODER.decode(frame.body)
         except DECODE_ERRORS:
@@ -213,7 +213,7 @@ class Peers:
         leaving = [member for member, _ in self._leaving.values()]
         others = [each for each in (*members, *leaving) if each.id != self._node_id]
         self._addresses.keep(url for each in others for url in each.peer_urls)
-        # Resolve new host names in the current turn.
+        # Request lookups for new host names right away.
         self._next_care = 0.0
         numeric = self._addresses.numeric
         self._links.set_peers({each.id: numeric(each.peer_urls) for each in others})
@@ -224,12 +224,12 @@ class Peers:
         )
 
     def _ranked(self, member: NodeID, urls: tuple[str, ...]) -> tuple[str, ...]:
-        """Return the resolved URLs. The working URL comes first, because snapshots use only the first."""
+        """Return the resolved URLs with the working one first, since snapshot transfers only use the first URL."""
         in_use = self._in_use.get(member)
         return tuple(sorted(self._addresses.numeric(urls), key=lambda url: url != in_use))
 
     def supervisor_started(self) -> None:
-        """Repeat all host name lookups, because requests made before the supervisor's `Hello` were not sent."""
+        """Request all host name lookups again, since any made before the supervisor's `Hello` were never sent."""
         self._addresses.ask_again()
         self._next_care = 0.0
 
@@ -244,12 +244,12 @@ class Peers:
         """Resolve the host names in the URLs of a snapshot offer."""
         urls = offer.source_urls
         if any(map(is_secure, urls)):
-            # The offer names the sender's configured peer port, which may be outdated.
+            # The offer contains the peer port from the sender's configuration, which may be out of date.
             urls = tuple(filter(is_secure, self.table.urls_of(offer.sender))) or urls
         return replace(offer, source_urls=self._ranked(offer.sender, urls))
 
     def advance(self, now: float) -> MemberTable | None:
-        """Send periodic messages and maintain the links. Return the updated peers, or None if they are unchanged."""
+        """Send periodic messages and maintain connections. Return the updated peers, or None if unchanged."""
         self.log_warnings(now)
         self.introduce(now)
         self.notify_removed(now)
@@ -284,10 +284,10 @@ class Peers:
             self._links.reconnect_entries(peer)
 
     def notify_removed(self, now: float) -> None:
-        """Resend the last commit to removed members, so that they learn of their removal.
+        """Resend the final commit update to removed members, so that they learn of their removal.
 
-        Raft sends that commit only once. The message may be lost, or overtake the entry that it commits. A client
-        that requested the removal at the removed member would then never learn the outcome.
+        Raft sends the commit update only once, and it can be lost or arrive before the entry that it commits. If a
+        client had sent the removal request to the member being removed, it would then never learn the outcome.
         """
         if not self._leaving or now < self._next_farewell:
             return
@@ -308,7 +308,7 @@ class Peers:
         )
 
     def heard(self, sender: NodeID, now: float) -> bool:
-        """Record a frame from ``sender``; return whether to handle it."""
+        """Record that a frame arrived from ``sender``, and return whether it should be processed."""
         if sender in self.removed:
             self._reject(sender, now)
             return False
@@ -317,10 +317,10 @@ class Peers:
         return True
 
     def introduce(self, now: float) -> None:
-        """Send this member's address to every member that is silent or has just become reachable.
+        """Send this member's address to every peer that is unresponsive or has just become reachable.
 
-        Receiving a peer's frames does not prove that it has the current address. It may be using an outdated one on
-        which this member also listens.
+        Receiving frames from a peer does not prove that the peer knows this member's current address. The peer may be
+        using an old address that this member still listens on.
         """
         if now < self._next_link_check or self._awaits_core:
             return
@@ -336,7 +336,7 @@ class Peers:
                 self._links.send(member.id, encode(introduction), kind=KIND_CONTROL)
 
     def _own_introduction(self) -> PeerIntroduction:
-        """Build an introduction with this member's configured URLs, plus the URLs in its log if they differ."""
+        """Build an introduction from this member's configured URLs and, if different, those recorded in its log."""
         configured = self._config.initial_advertise_peer_urls
         logged = self.table.logged_urls_of(self._node_id)
         if not logged or sorted(logged) == sorted(configured):
@@ -346,16 +346,16 @@ class Peers:
         return PeerIntroduction(self._node_id, configured, logged, release=__version__)
 
     def _needs_introduction(self, node_id: NodeID, now: float, *, is_due: bool) -> bool:
-        """Return whether a peer may lack this member's address.
+        """Return whether a peer might not know this member's address.
 
-        Silence is taken as a sign of that only if ``is_due`` is set.
+        An unresponsive peer is assumed not to know the address only if ``is_due`` is set.
         """
         is_silent = (
             is_due and now - self.heard_at.get(node_id, 0.0) >= _INTRODUCTION_INTERVAL_SECONDS
         )
         core = self._core
         if is_due and core is not None and (core.is_foreign(node_id) or core.new_log() is not None):
-            # The peer needs to know this member's history, so that it can report why it is being refused.
+            # The peer needs to know which history this member belongs to in order to report why it is being rejected.
             return True
         if not self._links.is_connected(node_id):
             self._greeted.discard(node_id)
@@ -375,7 +375,7 @@ class Peers:
         self._links.send_once(urls, sender, encode(rejected), kind=KIND_CONTROL)
 
     def answer_join(self, body: memoryview, applied: Index, now: float) -> None:
-        """Send the member list to a joining node, which repeats its query if the response is lost."""
+        """Send the member list to a joining node. The node retries its query if the response is lost."""
         try:
             query = _JOIN_DECODER.decode(body)
         except DECODE_ERRORS as error:
@@ -392,9 +392,9 @@ class Peers:
         self._links.send_once(urls, 0, encode(answer), kind=KIND_JOIN)
 
     def _addresses_of_stranger(self, urls: tuple[str, ...], now: float) -> tuple[str, ...]:
-        """Return the addresses of a non-member.
+        """Return the resolved addresses of a node that is not a member.
 
-        Lookups are started for unknown host names, so that its next query can be answered.
+        Unknown host names are queued for lookup, so that the node's next query can be answered.
         """
         self._addresses.keep_stranger(urls, now)
         self._next_care = 0.0
@@ -403,12 +403,12 @@ class Peers:
     # --- warnings -------------------------------------------------------------------------------
 
     def malformed(self, sender: NodeID, error: Exception) -> None:
-        """Note a frame that could not be decoded."""
+        """Record that a frame could not be decoded."""
         self._malformed_count += 1
         self._malformed_last = f"member {sender:016x}: {error}"
 
     def log_warnings(self, now: float) -> None:
-        """Log warnings about invalid frames from peers, at a limited rate."""
+        """Log rate-limited warnings about invalid frames from peers."""
         if now < self._next_warning:
             return
         reasons = self._links.rejections()

@@ -14,16 +14,16 @@ from zetcd.runtime.mailbox import Address, Mailbox
 
 
 class Proposals:
-    """The proposals of one turn, which are passed to the core together at the end of the turn."""
+    """Collects the proposals received in one event loop iteration, and passes them to the core as a batch."""
 
     def __init__(self, mailbox: Mailbox, config: Config) -> None:
         self._mailbox = mailbox
-        #: The approximate size limit of the proposals that are passed to the core in one call.
+        #: The approximate maximum number of proposal bytes passed to the core in one call.
         self._group_bytes_max = config.raft.append_bytes_max
         self.deferred = Deferred(config.request_timeout_seconds())
-        #: The proposals of local actors, each with its sender, in order of arrival.
+        #: Proposals from local actors, paired with their senders, in arrival order.
         self._own: list[tuple[Address, Propose]] = []
-        #: The proposals that followers have forwarded, in order of arrival.
+        #: Proposals forwarded by followers, in arrival order.
         self._forwarded: list[ForwardProposal] = []
 
     def add(self, sender: Address, proposal: Propose) -> None:
@@ -31,15 +31,15 @@ class Proposals:
         self._own.append((sender, proposal))
 
     def add_forwarded(self, message: ForwardProposal) -> None:
-        """Queue a follower's proposals. To the core, the wait is the same as a network delay."""
+        """Queue proposals forwarded by a follower. To the core, the added delay looks like network latency."""
         self._forwarded.append(message)
 
     def forget(self, neighbour: Address) -> None:
-        """Drop the proposals of a previous incarnation of ``neighbour``."""
+        """Drop any proposals made by a previous incarnation of ``neighbour``."""
         self._own = [each for each in self._own if each[0] != neighbour]
 
     def advance(self, core: RawNode, now: float) -> None:
-        """Pass the deferred proposals to the core, followed by those of this turn."""
+        """Pass the deferred proposals to the core, followed by the newly received ones."""
         if self.deferred.messages:
             self.deferred.advance(core, now)
         if core.is_leader:
@@ -50,8 +50,8 @@ class Proposals:
     def hand_over(self, core: RawNode, now: float) -> None:
         """Pass all queued proposals to the core, in as few calls as possible.
 
-        A follower forwards each group of proposals in a single frame. The group fits, because `peer-frame-bytes-max`
-        allows for ``append-bytes-max`` plus one more batch.
+        A follower forwards each group of proposals in a single frame. A group always fits, because
+        `peer-frame-bytes-max` leaves room for ``append-bytes-max`` plus one additional batch.
         """
         for message in self._forwarded:
             self.deferred.offer(core, message, now)

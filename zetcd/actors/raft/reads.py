@@ -1,8 +1,8 @@
-"""Handles the requests that need a confirmed leader: linearizable reads and lease queries.
+"""Handles linearizable reads and lease queries, both of which require a quorum to confirm the leader.
 
-ReadIndex      gateway → own raft: `ask` → a quorum confirms → `confirmed` → gateway
-LeaderRequest  gateway → own raft → the leader's raft: `ask` → a quorum confirms → `confirmed` → its apply,
-whose answer goes back to the gateway by `AnswerRoute`
+ReadIndex      gateway → local raft: `ask` → quorum confirms → `confirmed` → gateway
+LeaderRequest  gateway → local raft → leader's raft: `ask` → quorum confirms → `confirmed` → leader's apply,
+which responds to the gateway through `AnswerRoute`
 """
 
 from __future__ import annotations
@@ -47,7 +47,7 @@ class Reads:
     def __init__(
         self, setting: ActorSetting, links: PeerLinks, route: AnswerRoute, metrics: RaftMetrics
     ) -> None:
-        """Start without a core. No read can be confirmed until `core_started`."""
+        """Initialize without a core. Reads cannot be confirmed until `core_started` is called."""
         self._mailbox = setting.mailbox
         self._links = links
         self._route = route
@@ -59,35 +59,36 @@ class Reads:
         #: The pending reads in order of arrival, keyed by their ReadIndex context.
         self._waiting: dict[int, _Waiting] = {}
         self._last_context = self._mailbox.incarnation << 32
-        #: The lessor must not answer until this index is applied; see `lessor_restarted`.
+        #: The lessor must not respond to queries until this index has been applied; see `lessor_restarted`.
         self._lessor_index: Index = 0
 
     def core_started(self, core: RawNode) -> None:
-        """Use ``core`` for all further requests."""
+        """Use ``core`` for all subsequent requests."""
         self._core = core
 
     def leader_changed(self, info: LeaderInfo) -> None:
         if info.term != self._info.term:
-            # Stop waiting for the old lessor's proposals. They are void in a new term, and may be overwritten.
+            # Stop waiting for the previous lessor's proposals. They are no longer valid in the new term and may be
+            # overwritten.
             self._lessor_index = 0
         self._info = info
 
     def lessor_restarted(self) -> None:
-        """Delay a restarted lessor's answers until its predecessor's proposals are applied.
+        """Delay responses from a restarted lessor until the previous lessor's proposals have been applied.
 
-        Those proposals may revoke leases that the new lessor would otherwise renew.
+        The previous lessor may have proposed revoking leases that the new lessor would otherwise renew.
         """
         if self._core is not None:
             self._lessor_index = self._core.status().last_index
 
     def forget(self, neighbour: Address) -> None:
-        """Drop the requests of a previous incarnation of ``neighbour``."""
+        """Drop any requests made by a previous incarnation of ``neighbour``."""
         self._waiting = {
             context: each for context, each in self._waiting.items() if each.sender != neighbour
         }
 
     def ask(self, sender: Address, request_id: RequestID, query: LeaderQuery | None = None) -> None:
-        """Ask a quorum to confirm the leader, for a gateway's reads or for ``query``."""
+        """Request a read index, either for a gateway's reads or for ``query``."""
         self._last_context += 1
         context = self._last_context
         self._waiting[context] = _Waiting(sender, request_id, query)
@@ -97,7 +98,7 @@ class Reads:
             self._core.read_index(context)
 
     def confirmed(self, context: int, index: Index) -> None:
-        """Answer the gateway, or pass its query to the lessor, now that the read index is confirmed."""
+        """Handle a confirmed read index by responding to the gateway or passing its query to the lessor."""
         waiting = self._waiting.pop(context, None)
         if waiting is None:
             return
@@ -110,7 +111,7 @@ class Reads:
             self._mailbox.send(APPLY, confirmed)
 
     def refused(self, context: int, error: int) -> None:
-        """Report that the read was refused because no leader is known."""
+        """Report that a read failed because there is no known leader."""
         waiting = self._waiting.pop(context, None)
         if waiting is None:
             return
@@ -121,7 +122,7 @@ class Reads:
         else:
             self._route.send(LeaderAnswer(query.origin, query.request_id, b"", error))
 
-    # --- questions to the leader's lessor -----------------------------------------------------------
+    # --- queries for the leader's lessor ------------------------------------------------------------
 
     def ask_leader(self, sender: Address, request: LeaderRequest) -> None:
         """Forward a gateway's lease query to the leader."""

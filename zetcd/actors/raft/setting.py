@@ -1,4 +1,4 @@
-"""Derives the raft core's options from the configuration, and maps its refusals to errors."""
+"""Builds the raft core's options from the configuration, and maps the core's refusal reasons to errors."""
 
 from __future__ import annotations
 
@@ -10,15 +10,16 @@ from zetcd.core.raft.options import RaftOptions
 from zetcd.core.raft.ready import RefusalReason
 from zetcd.errors import LeaderChanged, NoLeader, RequestTooManyRequests, Timeout
 
-#: The number of random bits in the first read round id, which leaves room for the ids to grow within 64 bits.
+#: The number of random bits in the initial read round id. This leaves room to increment the id without overflowing 64
+#: bits.
 _ROUND_SEED_BITS: Final = 62
 
 
 def raft_options(config: Config, rng: random.Random, started_ms: int = 0) -> RaftOptions:
-    """Return the core's options.
+    """Build the raft core's options from the configuration.
 
-    The ids of read rounds start at a random value. Otherwise, after the data directory is lost, a late response to an
-    old round could confirm a new one.
+    Read round ids start at a random value. Otherwise, a member that has lost its data directory could mistake a delayed
+    response to an old round for confirmation of a new one.
     """
     raft = config.raft
     return RaftOptions(
@@ -47,7 +48,7 @@ def raft_options(config: Config, rng: random.Random, started_ms: int = 0) -> Raf
     )
 
 
-#: The catalogue error for each refusal. All other refusals mean that there is no leader.
+#: Maps refusal reasons to error numbers. Any other reason means that there is no leader.
 _REFUSALS: Final = {
     RefusalReason.LEADER_CHANGED: LeaderChanged.number,
     RefusalReason.READ_TIMEOUT: Timeout.number,
@@ -55,7 +56,7 @@ _REFUSALS: Final = {
 
 
 def error_number(refusal: RefusalReason) -> int:
-    """Return the number of the error that a client gets for ``refusal``."""
+    """Return the error number to report to the client for ``refusal``."""
     if refusal.is_too_many_requests:
         return RequestTooManyRequests.number
     return _REFUSALS.get(refusal, NoLeader.number)

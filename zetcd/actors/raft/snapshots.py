@@ -18,7 +18,7 @@ from zetcd.messages.snapshot import SnapshotFetch, SnapshotFetched, SnapshotServ
 from zetcd.messages.storage import ApplyState
 from zetcd.runtime.mailbox import Address, Mailbox
 
-#: How long the apply actor waits before it tries an unreadable checkpoint again.
+#: How long the apply actor waits before retrying a checkpoint that it could not read.
 _READ_AGAIN_SECONDS: Final = 5.0
 
 
@@ -30,11 +30,11 @@ class Snapshots:
         self._mailbox = mailbox
         self._peers = peers
         self._core: RawNode | None = None
-        #: Where peers fetch this member's checkpoints; empty while its snapshot actor is not running.
+        #: The URLs from which peers fetch this member's checkpoints. Empty while the snapshot actor is not running.
         self._urls: tuple[str, ...] = ()
         #: The state that the apply actor reported after it failed to read a checkpoint.
         self._unread: ApplyState | None = None
-        #: When the apply actor should try to read that checkpoint again.
+        #: The time at which the apply actor should retry the checkpoint that it failed to read.
         self._read_again_at = 0.0
 
     def as_part(self) -> Part:
@@ -68,7 +68,7 @@ class Snapshots:
         self._urls = server.urls
 
     def offered(self, core: RawNode, offer: InstallSnapshot) -> None:
-        """Fetch the offered snapshot first, if it is needed. The core sees the offer once the file has arrived."""
+        """Handle a snapshot offer. If the snapshot is needed, fetch it before passing the offer to the core."""
         if not core.admits(offer):
             return
         if core.needs_snapshot(offer.snapshot):
@@ -88,9 +88,9 @@ class Snapshots:
     def refill(self, core: RawNode, now: float, *, has_source: bool) -> None:
         """Request a new checkpoint if another member needs one.
 
-        If this member needs a checkpoint and no other member could ever send it, raise `NothingToRestore`.
+        Raise `NothingToRestore` if this member needs a checkpoint that no other member will ever be able to send.
 
-        ``has_source`` means that another member is serving, and so can send a checkpoint.
+        ``has_source`` indicates that another member is serving and can therefore send a checkpoint.
         """
         if index := core.checkpoint_due():
             self._mailbox.send(SNAPSHOT, CheckpointWanted(index))
@@ -99,7 +99,7 @@ class Snapshots:
                 core.resume_apply(msgspec.structs.replace(self._unread, missing_index=0))
         elif core.has_no_source:
             raise NothingToRestore(
-                f"the log needs a checkpoint in {self._config.snapshot_dir()}, but none is intact, and no "
-                'other member could send one. Restore a backup; see "Damaged data" in `zetcd manual '
-                "troubleshooting`"
+                f"the log requires a checkpoint, but {self._config.snapshot_dir()} does not contain an intact "
+                'one and no other member can provide one. Restore from a backup; see "Damaged data" in `zetcd '
+                "manual troubleshooting`"
             )

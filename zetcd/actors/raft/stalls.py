@@ -1,9 +1,9 @@
-"""Detects followers that still respond to the leader, but no longer receive its entries.
+"""Detects followers that are still responding to the leader but are no longer receiving its entries.
 
 A proxy acknowledges data on the peer's behalf, so TCP does not notice when the connection behind the proxy dies. Pings
-detect this late, because they queue behind all entries. This module instead times the oldest unanswered message, which
-is first in the queue, so its timeout depends only on its own size. A false alarm costs a reconnect and some resent
-entries.
+are slow to detect this because they are queued behind all pending entries. This module instead puts a timeout on the
+oldest unacknowledged message. Since that message is at the head of the queue, the timeout depends only on its size. A
+false positive causes a reconnect and the retransmission of some entries.
 """
 
 from __future__ import annotations
@@ -19,19 +19,20 @@ from zetcd.runtime.peers.times import PeerTimes
 class _Wait(NamedTuple):
     append: AwaitedAppend
     since: float
-    #: The multiplier of the time limit. It doubles with each reconnect, so that even the slowest link succeeds.
+    #: The timeout multiplier. It doubles on each reconnect, so that delivery eventually succeeds even on the slowest
+    #: link.
     patience: int
 
 
 class Stalls:
-    """Tracks how long each follower has left the same message unanswered."""
+    """Tracks how long the oldest unacknowledged message to each follower has been outstanding."""
 
     def __init__(self, times: PeerTimes) -> None:
         self._times = times
         self._waits: dict[NodeID, _Wait] = {}
 
     def overdue(self, awaited: Iterable[AwaitedAppend], now: float) -> list[NodeID]:
-        """Return the followers that need a new connection, and stop tracking any that are not in ``awaited``."""
+        """Return the followers that need to be reconnected, and stop tracking any that are not in ``awaited``."""
         earlier, self._waits = self._waits, {}
         stalled: list[NodeID] = []
         for append in awaited:

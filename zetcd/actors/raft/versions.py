@@ -1,4 +1,4 @@
-"""Tracks the version that each peer runs, reports it to the apply actor, and rejects versions that are too old."""
+"""Tracks peer versions, reports them to the apply actor, and rejects peers whose version is too old."""
 
 from __future__ import annotations
 
@@ -16,16 +16,17 @@ from zetcd.messages.cluster import ClusterVersion
 from zetcd.messages.node import MemberVersion, PeerIntroduction, RunningVersions
 from zetcd.runtime.peers.links import PeerFrame
 
-#: The limit on remembered senders, since anybody can send frames. The oldest sender is evicted first.
+#: The maximum number of senders to track. A limit is needed because anyone can send frames. The oldest sender is
+#: evicted first.
 _SENDERS_MAX: Final = 64
-#: The interval at which the apply actor is reminded that a member runs 0.1.0. Its proposal to correct the member's
-#: published version may have been lost.
+#: How often to remind the apply actor that a member is running 0.1.0, in case the actor's proposal to correct that
+#: member's published version was lost.
 _REMINDER_SECONDS: Final = 1.0
 _WARNING_SECONDS: Final = 10.0
 
 
 class PeerVersions:
-    """Tracks the version that each member was running when it last sent a frame."""
+    """Tracks the version that each member was running as of its most recent frame."""
 
     def __init__(self, tell_apply: Callable[[RunningVersions], object], node_id: NodeID) -> None:
         self._tell_apply = tell_apply
@@ -36,23 +37,22 @@ class PeerVersions:
         self._next_warning = 0.0
 
     def refuses_unnamed(self, sender: NodeID, now: float) -> bool:
-        """Return whether to ignore a frame that carries no version.
+        """Return whether a frame that does not specify a version should be ignored.
 
-        Its sender runs 0.2.0 or earlier, and would execute writes that newer members refuse or fence off.
+        A member that sends no version is running 0.2.0 or earlier, and would apply writes that newer members reject or
+        fence off.
         """
         if not self.cluster.log_version:
             return False
         if now >= self._next_warning:
             self._next_warning = now + _WARNING_SECONDS
             needed = first_release_with(self.cluster.log_version)
-            reason = (
-                f"member {sender:016x} runs a version before 0.3.0, and the cluster needs {needed}"
-            )
+            reason = f"member {sender:016x} is running a version older than 0.3.0, but the cluster requires {needed}"
             structlog.get_logger().warning("rejected a peer", reason=reason)
         return True
 
     def heard(self, frame: PeerFrame, message: Message, now: float) -> None:
-        """Record the sender's version from a frame and its message."""
+        """Determine the sender's version from a frame and its decoded message, and record it."""
         known = self._peers.get(frame.sender)
         if (
             known is None
@@ -93,5 +93,8 @@ class PeerVersions:
             log.info("version of a member", member=f"{found.id:016x}", version=found.release)
 
     def send(self, oldest: tuple[NodeID, ...] = ()) -> None:
-        """Send all versions to the apply actor. ``oldest`` lists the members just seen running 0.1.0."""
+        """Send all peer versions to the apply actor.
+
+        ``oldest`` lists the members that have just been seen running version 0.1.0.
+        """
         self._tell_apply(RunningVersions((*self._peers.values(), self._own), oldest))

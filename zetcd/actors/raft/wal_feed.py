@@ -1,7 +1,7 @@
 """Sends log writes to the wal actor in order, and buffers them while the disk is far behind.
 
-A write that is buffered here shares its entries with the core's log, whereas a write in the pipe is a copy. The core
-limits the number and total size of the writes (`zetcd.core.raft.persistence`).
+A write buffered here shares its entries with the core's log, whereas sending it down the pipe makes a copy. The core
+limits the number and total size of pending writes (`zetcd.core.raft.persistence`).
 """
 
 from __future__ import annotations
@@ -19,22 +19,22 @@ class WalFeed:
     """The queue of writes for the wal actor."""
 
     def __init__(self, mailbox: Mailbox, bytes_max: int) -> None:
-        """Writes are held back while the wal actor has ``bytes_max`` unconfirmed bytes."""
+        """Writes are held back once ``bytes_max`` bytes are waiting to be acknowledged by the wal actor."""
         self._mailbox = mailbox
         self._bytes_max = bytes_max
         self._waiting: deque[StorageAppend] = deque()
-        #: The size of each write that the wal actor has not confirmed yet.
+        #: The size of each write that the wal actor has not acknowledged yet.
         self._sizes: deque[int] = deque()
-        #: The total size of the unconfirmed writes.
+        #: The total size of the unacknowledged writes.
         self._bytes_total = 0
 
     def add(self, append: StorageAppend) -> None:
-        """Send a write now, or after earlier ones are confirmed."""
+        """Send a write immediately if possible, or queue it until earlier writes have been acknowledged."""
         self._waiting.append(append)
         self._send_waiting()
 
     def confirmed(self) -> None:
-        """Record that the wal actor has confirmed a write with `StorageAppendResp`."""
+        """Record that the wal actor has acknowledged a write with `StorageAppendResp`."""
         self._bytes_total -= self._sizes.popleft()
         self._send_waiting()
 
@@ -42,7 +42,7 @@ class WalFeed:
         while self._waiting and self._bytes_total < self._bytes_max:
             append = self._waiting.popleft()
             is_sent = self._mailbox.send(WAL, append)
-            assert is_sent, "wal does not take what must become durable"
+            assert is_sent, "failed to send a log write to the wal actor"
             if type(append.responses[0]) is StorageAppendResp:
                 size = entries_bytes(append.entries)
                 self._sizes.append(size)

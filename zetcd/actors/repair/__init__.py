@@ -1,6 +1,6 @@
-"""The parts of actors that find and repair damage.
+"""Actor components that detect and repair damaged data.
 
-The snapshot actor runs the scrubber and the comparison of the members. The wal actor runs `log_repair`, or
-`unusable_log` in its place. The raft actor runs `admitters`. `zetcd.core.repair` makes the decisions, and
-`zetcd.supervision.repairs` carries out a repair.
+The snapshot actor runs the scrubber and compares the members' stores. The wal actor runs `log_repair`, or
+`unusable_log` if the log cannot be used. The raft actor runs `admitters`. Repair decisions are made in
+`zetcd.core.repair` and carried out by `zetcd.supervision.repairs`.
 """

@@ -1,4 +1,4 @@
-"""While this member's log is unusable, detects whether the other members could admit it with a new log."""
+"""Detects whether the other members could readmit this member if it replaced its unusable log with a new one."""
 
 from __future__ import annotations
 
@@ -12,25 +12,25 @@ from zetcd.messages.damage import AdmitterHeard
 from zetcd.messages.raft import Heartbeat, PreVote, Vote
 from zetcd.runtime.mailbox import Mailbox
 
-#: A leader that stays active for this many election timeouts must have a quorum without this member, because a leader
-#: without a quorum steps down within two.
+#: A leader that remains active for this many election timeouts must have a quorum that does not include this member,
+#: because a leader without a quorum steps down within two timeouts.
 _PROOF_TIMEOUTS: Final = 3
 _INTERVAL_SECONDS: Final = 0.25
 
 
 class Admitters:
-    """Notifies the supervisor when a leader or candidate stays active although this member does not respond."""
+    """Notifies the supervisor when a leader or candidate remains active without any response from this member."""
 
     def __init__(self, mailbox: Mailbox, config: Config) -> None:
         self._mailbox = mailbox
         self._proof_seconds = _PROOF_TIMEOUTS * config.election_timeout / 1000
-        #: The most recently seen leader (key True) and candidate (key False). Each value holds the member's id, its
-        #: term if it is the leader, and when it was first seen.
+        #: The most recently seen leader (key True) and candidate (key False). Each value contains the member id, the
+        #: term (for the leader only), and the time at which the member was first seen.
         self._heard: dict[bool, tuple[NodeID, Term, float]] = {}
         self._next_message = 0.0
 
     def heard(self, message: Message, now: float) -> None:
-        """Record a peer's message that arrived while this member has no raft core."""
+        """Record a peer message received while this member has no raft core."""
         if not isinstance(message, Heartbeat | PreVote | Vote):
             return
         is_leader = isinstance(message, Heartbeat)

@@ -1,9 +1,9 @@
-"""Runs the store comparisons of `zetcd.core.repair.divergence`, and performs their I/O.
+"""Runs the store comparisons defined in `zetcd.core.repair.divergence`, and handles their I/O.
 
-This is part of the snapshot actor. The leader runs the comparison rounds, and proposes the steps that build a new
-digest. Every member computes the hashes that the leader requests, and records each round's result. A member that
-differs from the majority reports its store as damaged. Any other difference raises the CORRUPT alarm, which is proposed
-in every round until it is active. This module must never change the store itself.
+This module is part of the snapshot actor. The leader runs the comparison rounds and proposes the steps needed to build
+a new digest. Every member computes the hashes that the leader requests and records the result of each round. A member
+whose store differs from the majority reports the store as damaged. Any other mismatch raises the CORRUPT alarm, and the
+leader proposes the alarm in every round until it takes effect. This module must never modify the store directly.
 """
 
 from __future__ import annotations
@@ -52,23 +52,24 @@ from zetcd.runtime.files.checkpoints import CheckpointFiles
 from zetcd.runtime.files.copy_marks import confirm_copy, is_copy
 from zetcd.telemetry.metrics import sample
 
-#: The interval between attempts to open the store, until the apply actor has created it.
+#: How often to retry opening the store while waiting for the apply actor to create it.
 _STORE_RETRY_SECONDS: Final = 0.5
-#: The leader's pause between the steps that build the digest, so that they take at most 10% of the apply actor's time.
+#: How long the leader pauses between steps when building the digest. This limits the work to 10% of the apply actor's
+#: time.
 _STEP_PAUSE_SECONDS: Final = 0.025
-#: The interval at which a digest step is proposed again, in case it was lost.
+#: How long to wait before proposing a digest step again, in case the proposal was lost.
 _STEP_RETRY_SECONDS: Final = 1.0
-#: The minimum number of members for a comparison.
+#: The minimum number of members required for a comparison.
 _MEMBERS_MIN: Final = 2
-#: The limit up to which a float holds integers exactly.
+#: A float can represent every integer up to this value exactly.
 _ROUND_SEED_MAX: Final = 1 << 53
 
 
 class DivergenceCheck:
-    """Compares this member's store with the others'.
+    """Compares this member's store with those of the other members.
 
-    The owning actor passes in `LeaderInfo`, `HashQuery`, `HashAnswer` and `DigestResult`. It calls `members_changed`
-    for each `MemberTable`, and calls `advance` once per turn.
+    The owning actor passes in `LeaderInfo`, `HashQuery`, `HashAnswer` and `DigestResult` messages. It calls
+    `members_changed` for each `MemberTable`, and calls `advance` once per event loop iteration.
     """
 
     def __init__(  # noqa: PLR0913 - one each for what it uses
@@ -93,23 +94,24 @@ class DivergenceCheck:
         self._report_damage = report_damage
         self._comparisons = Comparisons()
         self._is_on = config.corrupt_check_time > 0
-        #: When the leader next checks the digest's progress.
+        #: The time at which the leader will next check how much of the digest has been built.
         self._step_at = float("inf")
-        #: The position at which the last proposed digest step began.
+        #: The start position of the most recently proposed digest step.
         self._stepped: tuple[int, bytes] | None = None
-        #: When that step is proposed again.
+        #: The time at which to retry the most recently proposed digest step.
         self._step_retry_at = 0.0
-        #: The members that take part in the current round.
+        #: The members taking part in the current round.
         self._members: tuple[NodeID, ...] = ()
-        #: The members that are under a CORRUPT alarm in the current round.
+        #: The members that had an active CORRUPT alarm when the current round started.
         self._named: tuple[NodeID, ...] = ()
-        #: Whether the current round compares a complete digest.
+        #: Whether the digest being compared in the current round is fully built.
         self._is_complete = False
-        #: The Unix time at which all stores last matched, or 0 if this process has not seen them match.
+        #: The Unix time at which all members' stores last matched, or 0 if this process has not seen a match yet.
         self.passed_time = 0
-        #: The comparison round in progress. Only the leader has one.
+        #: The comparison round in progress. Always None unless this member is the leader.
         self._round: Round | None = None
-        #: Round ids start at a random value, so that a late answer to an earlier process does not match.
+        #: Round ids start at a random value, so that a delayed response meant for a previous process does not match a
+        #: new round.
         self._last_round_id = int(rng.random() * _ROUND_SEED_MAX)
         self._last_batch_id = 0
         #: The store's compact revision at the start of the round.
@@ -122,7 +124,7 @@ class DivergenceCheck:
     # --- input -----------------------------------------------------------------------------------
 
     def leader_info(self, info: LeaderInfo, now: float) -> None:
-        """Start or stop running comparison rounds."""
+        """Start or stop running comparison rounds when this member gains or loses leadership."""
         is_leading = info.role is Role.LEADER
         if is_leading and not self._is_leading:
             self._schedule.lead(now)
@@ -133,15 +135,15 @@ class DivergenceCheck:
         self._is_leading = is_leading
 
     def members_changed(self, now: float) -> None:
-        """React to a new member table, which may enable or disable the digest, or add a member to compare with."""
+        """Handle a member table update, which may enable or disable the digest or add a member to compare with."""
         self._step_at = now
 
     def query(self, query: HashQuery, now: float) -> None:
-        """Answer a leader's query immediately with the progress of the requested hash."""
+        """Respond to the leader's query immediately, reporting how far the hash computation has progressed."""
         self._send(self._jobs.ask(query, now))
 
     def answer(self, answer: HashAnswer, now: float) -> None:
-        """Handle another member's answer, or forward the digest that the local apply actor has reported."""
+        """Handle a response from another member, or forward the digest reported by the local apply actor."""
         if answer.sender == self._node_id:
             answer = replace(answer, is_copy=is_copy(self._files))
         self._deliver(answer, now)
@@ -156,17 +158,17 @@ class DivergenceCheck:
         suspect_from = dict(result.differing).get(self._node_id)
         if suspect_from is not None:
             suspect_from = max(suspect_from, self._comparisons.suspect_from(self._node_id))
-            reason = f"its digest at index {result.index} differs from that of the majority"
+            reason = f"its digest at index {result.index} does not match the digest reported by the majority of members"
             self._report_damage(DamageFound(Part.STORE, reason, suspect_from=suspect_from))
 
-    # --- turns -----------------------------------------------------------------------------------
+    # --- event loop ------------------------------------------------------------------------------
 
     def advance(self, backend: Backend | None, now: float) -> None:
-        """Hash one slice, and advance the current round.
+        """Hash the next slice of the store, and advance the current comparison round.
 
         Args:
-            backend: The store; None while there is none.
-            now: Monotonic seconds.
+            backend: The store, or None if it is not available.
+            now: The current monotonic time, in seconds.
         """
         if now >= self._step_at:
             self._step(backend, now)
@@ -180,7 +182,7 @@ class DivergenceCheck:
             self._move_on(self._round, backend, now)
 
     def _step(self, backend: Backend | None, now: float) -> None:
-        """Propose the next step of building the digest, unless it is complete."""
+        """Propose the next step in building the digest, unless the digest is already complete."""
         self._step_at = float("inf")
         if not self._is_leading or not self._is_on or backend is None:
             return
@@ -206,7 +208,7 @@ class DivergenceCheck:
             members = tuple(load_members(transaction).values())
             digest = load_digest(transaction, state.consistent_index)
             alarms = load_alarms(transaction)
-        # Check the digest's progress, because clearing the alarm restarts the digest without any notification.
+        # Clearing the alarm restarts the digest computation without any notification, so check its progress.
         self._step_at = min(self._step_at, now)
         if len(members) < _MEMBERS_MIN:
             self._schedule.skip(now)
@@ -221,7 +223,7 @@ class DivergenceCheck:
 
     def _move_on(self, current: Round, backend: Backend | None, now: float) -> None:
         for query in current.queries(now):
-            # A query that is lost is repeated.
+            # Lost queries are retried.
             if query.to != self._node_id:
                 self._send(query)
             elif isinstance(query, DigestQuery):
@@ -246,9 +248,9 @@ class DivergenceCheck:
     def _announce(self, result: RoundResult, differing: tuple[tuple[NodeID, Index], ...]) -> None:
         """Send a round's result to all members.
 
-        This member is notified last, because the result may trigger a repair that ends this process.
+        This member is notified last, because the result may trigger a repair that terminates this process.
         """
-        # The flag was read from this member's store, so it is reliable only if that store agrees with the others.
+        # `_is_complete` was read from the local store, so it can only be trusted if that store matches the others.
         is_complete = self._is_complete and self._node_id in result.agreeing
         found = (result.applied, result.agreeing, differing, is_complete)
         is_passed = is_complete and result.is_passed
@@ -258,7 +260,7 @@ class DivergenceCheck:
         self.result(DigestResult(self._node_id, self._node_id, *found, is_passed))
 
     def _deliver(self, answer: HashAnswer, now: float) -> None:
-        """Deliver an answer to the leader's round, whether the leader is local or remote."""
+        """Deliver a hash response to the leader, which may be this member or a peer."""
         if answer.to != self._node_id:
             self._send(answer)
         elif self._round is not None:
@@ -281,7 +283,7 @@ class DivergenceCheck:
             )
         elif self._compact_revision > self._compared_revision:
             self._compared_revision = self._compact_revision
-            # The wording comes from etcd, which compares hashes only after compactions.
+            # This log message matches etcd's wording. etcd only compares hashes after a compaction.
             self._log.info(
                 "finished compaction hash check",
                 number_of_hashes_checked=1,
@@ -289,12 +291,12 @@ class DivergenceCheck:
             )
 
     def _raise_alarms(self, suspects: tuple[NodeID, ...], index: Index, backend: Backend) -> None:
-        """Propose the alarms that are not active yet. The next round repeats any lost proposal."""
+        """Propose any alarms that are not active yet. A lost proposal is retried in the next round."""
         with backend.read() as transaction:
             active = load_alarms(transaction)
             digest = load_digest(transaction, load_consistent_index(transaction))
         if digest is not None and 0 < index < digest.begin_index:
-            # The alarm was turned off during the round.
+            # The alarm was cleared during the round.
             return
         requests = tuple(
             AlarmRequest(AlarmAction.ACTIVATE, suspect, AlarmType.CORRUPT)

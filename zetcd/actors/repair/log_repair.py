@@ -1,11 +1,13 @@
-"""Removes damaged segments from a log that is in use; part of the wal actor.
+"""The part of the wal actor that removes damaged segments from the log while the log is in use.
 
-1. The log continues in a new segment, which gets the term, vote and log id from memory.
-2. The snapshot actor makes and verifies a checkpoint that covers the old segments, and the log marks it.
+1. The log switches to a new segment, initialized with the term, vote and log id held in memory.
+2. The snapshot actor creates and verifies a checkpoint that covers the old segments, and a checkpoint mark is written
+   to the log.
 3. The old segments are deleted.
 
-The member serves and votes meanwhile, because it has lost no data. The store has the applied entries, and the raft
-actor has the uncommitted ones. After a crash, `zetcd.runtime.files.log_recovery` finds the same damage again.
+The member keeps serving and voting during the repair, because no data has been lost: the applied entries are in the
+store, and the raft actor still has the uncommitted ones. If the member crashes, `zetcd.runtime.files.log_recovery`
+detects the same damage again.
 """
 
 from __future__ import annotations
@@ -23,32 +25,34 @@ from zetcd.messages.storage import LogRead, LogReadResp
 from zetcd.runtime.files.durable import ReadFailed
 from zetcd.runtime.files.log_storage import LogStorage
 
-#: How long a repair waits for the archive to catch up. It never will if it needs the damaged entries.
+#: How long a repair waits for the archive to catch up. A timeout is required because an archive that needs the damaged
+#: entries can never catch up.
 _ARCHIVE_SECONDS: Final = 60.0
 
 
 class LogRepair:
-    """Tracks the damage in an open log, and the reads that it blocks."""
+    """Tracks damage to an open log, along with the reads that are blocked by the damage."""
 
     def __init__(self, storage: LogStorage, releaser: LogReleaser, now: float) -> None:
         self._storage = storage
         self._releaser = releaser
         self.damage: LogDamage | None = None
-        #: The number of the newest damaged segment.
+        #: The sequence number of the newest damaged segment.
         self._segment = -1
-        #: When damage was first found.
+        #: The time at which the damage was first detected.
         self._found_at = now
-        #: The minimum index of the checkpoint that the repair needs, or 0 if it needs none.
+        #: The lowest checkpoint index that allows the repair to proceed, or 0 if no checkpoint is needed.
         self.wanted_index: Index = 0
-        #: The index of the checkpoint that the snapshot actor verified last.
+        #: The index of the checkpoint most recently verified by the snapshot actor.
         self._verified_index: Index = 0
-        #: Each peer's failed log read, and when it first failed. The apply actor's read is stored under key 0.
+        #: Maps each peer to its failed log read and the time of the first failure. Key 0 stands for the apply actor.
         self._failed: dict[NodeID, tuple[LogRead, float]] = {}
-        #: The highest index of the unreadable entries that a peer is waiting for.
+        #: The index of the last unreadable entry that a peer is waiting for.
         self._awaited_index: Index = 0
-        #: The raft actor must send a snapshot instead of the entries below this index.
+        #: If a peer needs entries below this index, the raft actor must send it a snapshot instead.
         self.readable_index: Index = 0
-        #: Whether the apply actor needs unreadable entries. The wal actor must then restart and recover the log.
+        #: Whether the apply actor needs entries that cannot be read. If so, the wal actor must restart and recover the
+        #: log.
         self.has_lost_entries = False
         if reason := storage.recovered.damage:
             self._found(storage.recovered.damaged_segment, str(storage.read_error or reason), now)
@@ -74,7 +78,7 @@ class LogRepair:
         self._segment = max(self._segment, segment)
 
     def read(self, read: LogRead, bytes_max: int, now: float) -> LogReadResp | None:
-        """Answer a read from the raft actor. On failure, add it to `waiting_reads` and return None."""
+        """Serve a log read for the raft actor. If the read fails, add it to `waiting_reads` and return None."""
         _, since = self._failed.pop(read.target, (read, now))
         storage = self._storage
         try:
@@ -96,23 +100,23 @@ class LogRepair:
         return None
 
     def waiting_reads(self) -> list[LogRead]:
-        """Return the reads to try again."""
+        """Return the reads that should be retried."""
         return [read for read, _ in self._failed.values()]
 
     def step(self, now: float) -> bool:
         """Check the files, run the next repair step, and return whether any segments were deleted.
 
-        Call this only between two batches.
+        This method must only be called between write batches.
         """
         storage = self._storage
         if (lost := storage.check_files()) is not None:
-            self._found(lost.number, f"segment {lost.name} was removed or cut", now)
+            self._found(lost.number, f"segment {lost.name} was deleted or truncated", now)
         sealed = None if self.damage is None else storage.seal(self._segment)
         if sealed is None:
             return False
         marked = storage.snapshot.index
-        # If a peer is waiting for unreadable entries, request a checkpoint for that peer first. The last sealed entries
-        # may not commit without it.
+        # If a peer is waiting for unreadable entries, request a checkpoint for that peer first. The last entries in the
+        # sealed segments might not be committed until the peer has caught up.
         self.wanted_index = self._awaited_index if self._awaited_index > marked else max(1, sealed)
         if min(marked, self._verified_index) < max(1, sealed):
             return False

@@ -1,10 +1,11 @@
-"""Periodically reads the store, the checkpoints and the log, so that damage is found before the data is needed.
+"""Periodically reads the store, the checkpoints and the log to detect damage before the data is needed.
 
-Each of the three is scrubbed in its own rounds, so that a long log does not delay a small store. Together they use
-at most 5% of a core. A cheap round starts every ``corrupt-check-time``. A more expensive round starts
-proportionally less often, but at least once an hour.
+The store, the checkpoints and the log are scrubbed in separate rounds, so that a large log does not hold up the
+scrubbing of a small store. In total, scrubbing uses at most 5% of a CPU core. Cheap rounds run once every
+``corrupt-check-time``. More expensive rounds run proportionally less often, but at least once an hour.
 
-Incorrect content counts as damage immediately. A read error is retried, and counts as damage only if it persists.
+Corrupt content is reported as damage immediately. A failed read is retried, and is only reported as damage if the error
+persists.
 """
 
 from __future__ import annotations
@@ -33,18 +34,20 @@ from zetcd.runtime.files.durable import ReadFailed
 from zetcd.runtime.files.log_scan import verify_segment
 from zetcd.telemetry.metrics import sample
 
-#: The number of seconds that the scrubber pauses for each second of CPU time.
+#: How many seconds the scrubber pauses for every second of CPU time that it uses.
 REST_FACTOR: Final = 19
-#: The maximum time that the scrubber works in one turn.
+#: The maximum time spent scrubbing per event loop iteration.
 _TURN_SECONDS: Final = 0.003
-#: A round counts as cheap up to this CPU time, which is 0.1% of a core if it runs once a minute.
+#: A round is considered cheap if it uses no more than this much CPU time. At one round per minute, this is 0.1% of a
+#: core.
 _CHEAP_SECONDS: Final = 0.06
 _INTERVAL_SECONDS: Final = 60.0
 _INTERVAL_SECONDS_MAX: Final = 3_600.0
-#: Pause before the first round, and while a round waits for a message from the wal actor.
+#: The delay before the first round. Also the polling interval while a round is waiting for a message from the wal
+#: actor.
 _PAUSE_SECONDS: Final = 0.5
 
-#: A round yields its approximate progress after each slice, or None while it waits.
+#: A scrub round is a generator that yields its approximate progress after each slice, or None while it is waiting.
 _Slices: TypeAlias = Generator[float | None, None, None]
 
 
@@ -52,15 +55,15 @@ _Slices: TypeAlias = Generator[float | None, None, None]
 class _Rounds:
     """The scrubbing state of the store, the checkpoints or the log."""
 
-    #: When the next slice or round is due; infinity if there is nothing to read.
+    #: The time at which the next slice or round is due, or infinity if there is nothing to read.
     due_at: float = float("inf")
     slices: _Slices | None = None
     began: float = 0.0
     worked: float = 0.0
     progress: float = 0.0
-    #: The wall-clock time at which this round began. It is reset to 0 if the round finds damage.
+    #: The wall-clock time at which the current round started. Reset to 0 if the round finds damage.
     began_at: float = 0.0
-    #: Start time of the last round that read everything and found no damage; 0 if there is none.
+    #: The start time of the most recent round that completed without finding damage, or 0 if there has been none.
     intact_at: float = 0.0
     findings: int = 0
 
@@ -71,9 +74,9 @@ class _Rounds:
 
 
 class Scrubber:
-    """Scrubs a member's files.
+    """Scans a member's files for damage.
 
-    The owning actor passes in the store and the wal actor's reports, and calls `advance` once per turn.
+    The owning actor passes in the store and the wal actor's reports, and calls `advance` once per event loop iteration.
     """
 
     def __init__(
@@ -85,7 +88,7 @@ class Scrubber:
         report: Callable[[DamageFound], None],
         is_on: bool = True,
     ) -> None:
-        """At first, only checkpoints are scrubbed. The store and the log are added once they are known."""
+        """Initially, only checkpoints are scrubbed. The store and the log are added as they become available."""
         self._files = files
         self._wal_dir = config.wal_dir
         self._clock = clock
@@ -100,7 +103,7 @@ class Scrubber:
         self._log_sizes = 0
 
     def set_store(self, store: Backend | None, now: float) -> None:
-        """Start scrubbing a new store from its first row. None stops the scrubbing of the store."""
+        """Start scrubbing a new store from the beginning. Pass None to stop scrubbing the store."""
         if store is not self._store:
             self._store = store
             self._rounds[Part.STORE].restart(
@@ -108,7 +111,7 @@ class Scrubber:
             )
 
     def log_size(self, size: LogSize | None, now: float) -> None:
-        """Record the log's segments. None means that the wal actor has restarted, possibly with another log."""
+        """Record the current log segments. None means that the wal actor restarted, possibly with a different log."""
         if size is None or self._log_size is None:
             self._rounds[Part.LOG].restart(float("inf") if size is None else now + _PAUSE_SECONDS)
         self._log_size = size
@@ -118,7 +121,7 @@ class Scrubber:
         return max(self._rest_until, min(each.due_at for each in self._rounds.values()))
 
     def advance(self, now: float) -> None:
-        """Scrub for one turn, unless a pause is due. LMDB's errors for a damaged store are not caught."""
+        """Do a bounded amount of scrubbing, unless paused. LMDB errors from a damaged store are propagated."""
         if now < self.wake_at():
             return
         part = min(Part, key=lambda each: self._rounds[each].due_at)
@@ -133,7 +136,7 @@ class Scrubber:
         is_over = self._turn(rounds, rounds.slices, began)
         ended, worked = clock.now(), clock.worked() - worked
         rounds.worked += worked
-        # Pause long enough that a slow disk is free for other work at least half of the time.
+        # Pause long enough to leave a slow disk free for other work at least half of the time.
         self._rest_until = ended + max(REST_FACTOR * worked, ended - began - worked)
         if part is not Part.STORE and self._log_size is not None:
             rounds.due_at += self._log_size.pause_seconds
@@ -215,7 +218,7 @@ class Scrubber:
         if_missing: str,
         patience: float = LASTING_SECONDS,
     ) -> Generator[float | None, None, str]:
-        """Describe a file's damage, or return "" if it is intact.
+        """Return a description of the damage to a file, or "" if the file is intact.
 
         A read error counts as damage only if it persists for ``patience`` seconds.
         """
@@ -232,7 +235,7 @@ class Scrubber:
             except ReadFailed as error:
                 give_up_at = min(give_up_at, self._clock.now() + patience)
                 if self._clock.now() >= give_up_at:
-                    return f"the disk cannot read it: {error}"
+                    return f"disk read failed: {error}"
             else:
                 return ""
             yield None
@@ -240,15 +243,15 @@ class Scrubber:
     # --- output ----------------------------------------------------------------------------------
 
     def intact_times(self) -> dict[str, float]:
-        """For the store, the checkpoints and the log, return when the last damage-free round started."""
+        """Return when the latest scrub that found no damage started, for the store, the checkpoints and the log."""
         return {part.value: rounds.intact_at for part, rounds in self._rounds.items()}
 
     def store_progress(self) -> float:
-        """Return the progress of the current scrub of the store, from 0 to 1."""
+        """Return the progress of the current store scrub, as a fraction between 0 and 1."""
         return round(self._rounds[Part.STORE].progress, 2)
 
     def metrics(self) -> list[Figure]:
-        """Return each part's progress, the start of its last clean round, and the damage found."""
+        """Return metrics for scrub progress, the start time of the latest clean round, and the damage detected."""
         return [
             sample(name, value, part.value)
             for part, rounds in self._rounds.items()

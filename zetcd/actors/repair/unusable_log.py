@@ -1,11 +1,11 @@
-"""Runs in place of the wal actor while the log may lack votes or entries that the member has acknowledged.
+"""Replaces the wal actor while the log might be missing votes or entries that the member has acknowledged.
 
-The raft actor gets no state, so the member neither votes nor acknowledges entries. The log stays in place until one of
-these happens, each of which restarts the wal and raft actors:
+No log state is sent to the raft actor, so the member neither votes nor acknowledges entries. The log is left in place
+until one of the following events occurs, at which point the wal and raft actors restart:
 
-* The log can be opened again, because the read errors have passed or a person has put files back.
-* A checkpoint of the member's own store closes the log's gap.
-* The supervisor replaces the log, because other members can admit a new one.
+* The log can be opened again, because the read errors have stopped or an administrator has restored the files.
+* A checkpoint of the member's own store covers the gap in the log.
+* The supervisor replaces the log, because the other members are able to readmit this member with a new one.
 """
 
 from __future__ import annotations
@@ -32,7 +32,8 @@ from zetcd.runtime.files.durable import FileSystem, ReadFailed
 from zetcd.runtime.files.log_storage import LogOptions, LogStorage, open_log
 from zetcd.runtime.mailbox import Address
 
-#: The log is retried after this delay, plus `_REST_FACTOR` times the duration of the last attempt.
+#: The base delay between attempts to open the log. The actual delay adds `_REST_FACTOR` times the duration of the
+#: previous attempt.
 _RETRY_SECONDS: Final = 2.0
 _REST_FACTOR: Final = 10
 
@@ -40,10 +41,10 @@ _REST_FACTOR: Final = 10
 def open_usable_log(
     setting: ActorSetting, filesystem: FileSystem, options: LogOptions
 ) -> LogStorage | UnusableLog:
-    """Return the member's log. If the log is unusable, return an `UnusableLog` actor to run instead.
+    """Open and return the member's log. If the log is unusable, return an `UnusableLog` actor to run instead.
 
     Raises:
-        WalCorruption: a later release has written the log.
+        WalCorruption: the log was written by a newer release.
     """
     directory = setting.config.wal_dir
     refuse_later_format(filesystem, directory)
@@ -68,7 +69,8 @@ def _without_gap(
     if not needed:
         return storage
     if checkpoint is not None and checkpoint.index >= needed:
-        # Install the checkpoint like a leader's snapshot. The store's index and term may be ahead of the log's.
+        # Install the checkpoint as if it were a snapshot from the leader. The store's index and term may be ahead of
+        # those in the log.
         state = storage.hard_state
         if checkpoint.term > state.term:
             state = HardState(checkpoint.term, 0, state.commit)
@@ -85,7 +87,7 @@ def _without_gap(
 
 
 class UnusableLog(Actor):
-    """Reports the damage, requests a checkpoint that would repair it, and periodically tries to open the log."""
+    """Reports the damage, requests a checkpoint to repair it, and periodically retries opening the log."""
 
     def __init__(
         self,

@@ -1,4 +1,4 @@
-"""The jobs of the snapshot actor: checkpoints, their transfer, clients' snapshots, automatic compaction and the quota.
+"""The snapshot actor's jobs: checkpoints, checkpoint transfers, client snapshots, auto-compaction and quota.
 
-`parts` connects each of them to the actor. The jobs that search for damage are in `zetcd.actors.repair`.
+`parts` connects these jobs to the actor. The jobs that detect damage are in `zetcd.actors.repair`.
 """

@@ -1,6 +1,7 @@
-"""Proposes the automatic compactions that `zetcd.core.mvcc.compactor` schedules.
+"""Proposes the automatic compactions scheduled by `zetcd.core.mvcc.compactor`.
 
-This is part of the snapshot actor. Every member samples its revision, but only the leader proposes compactions.
+This module is part of the snapshot actor. Every member samples its current revision, but only the leader proposes
+compactions.
 """
 
 from __future__ import annotations
@@ -26,14 +27,14 @@ from zetcd.messages.codec import encode
 from zetcd.messages.kv import CompactionRequest
 from zetcd.messages.node import ActorRole, LeaderInfo, Origin, ProposalBatch, Propose, Role
 
-#: The interval between attempts to open the store, while the apply actor is creating or replacing it.
+#: How often to retry opening the store while the apply actor is creating or replacing it.
 _STORE_RETRY_SECONDS: Final = 0.5
 
 
 class AutoCompaction:
     """Compacts history according to ``auto-compaction-mode`` and ``auto-compaction-retention``.
 
-    The owning actor passes in `LeaderInfo`, and calls `advance` once per turn.
+    The owning actor passes in `LeaderInfo` messages, and calls `advance` once per event loop iteration.
     """
 
     def __init__(
@@ -44,7 +45,7 @@ class AutoCompaction:
         now: float,
         send_to_raft: Callable[[Message], bool],
     ) -> None:
-        """Start sampling, unless automatic compaction is disabled."""
+        """Start sampling the revision, unless automatic compaction is disabled."""
         self._origin = Origin(
             config.member_id(), ActorRole.SNAPSHOT, 0, incarnation, config.start_id
         )
@@ -52,7 +53,8 @@ class AutoCompaction:
         self._compactor = _compactor_of(config, now)
         self._next_at = float("inf") if self._compactor is None else self._compactor.next_at
         self._is_leading = False
-        #: The snapshot actor's proposals get no response, so its parts may use the same batch ids.
+        #: Batch ids do not have to be unique across the snapshot actor's components, because its proposals never get a
+        #: response.
         self._last_batch_id = 0
         self._proposed_count = 0
 
@@ -60,7 +62,7 @@ class AutoCompaction:
         self._is_leading = info.role is Role.LEADER
 
     def advance(self, backend: Backend | None, now: float) -> None:
-        """Sample the revision if that is due, and propose a compaction if one is needed."""
+        """Sample the revision if it is time to do so, and propose a compaction if one is needed."""
         if self._compactor is None or now < self._next_at:
             return
         if backend is None:
@@ -80,7 +82,7 @@ class AutoCompaction:
         requests = (CompactionRequest(revision),)
         batch = ProposalBatch(self._origin, self._last_batch_id, requests, is_internal=True)
         structlog.get_logger().info("automatic compaction", revision=revision)
-        # A lost proposal is repeated at the next poll.
+        # If the proposal is lost, it is retried on the next poll.
         self._send(Propose(self._last_batch_id, encode(batch)))
 
     def wake_at(self) -> float:

@@ -5,8 +5,9 @@
     CheckpointsKept ◄── old checkpoints removed ◄── CheckpointMarked ◄── wal: mark durable ◄──┘
            └──► wal deletes the segments that no retained checkpoint needs
 
-This is part of the snapshot actor. If an earlier process finished a checkpoint but did not mark it, the checkpoint is
-verified and then marked. A checkpoint that a restart may need must never be removed.
+This module is part of the snapshot actor. If a previous process finished a checkpoint without marking it, the
+checkpoint is verified and then marked. A checkpoint must never be deleted while it might be needed to restart the
+member.
 """
 
 from __future__ import annotations
@@ -39,24 +40,25 @@ from zetcd.telemetry.metrics import Histogram
 class CheckpointPauses(NamedTuple):
     """The checkpointer's polling and retry intervals, in seconds."""
 
-    #: The store is polled for its applied index at most this often.
+    #: The minimum interval between checks of the store's applied index.
     poll: float = 1.0
-    #: Minimum delay before the next attempt after a checkpoint has failed.
+    #: The minimum delay before retrying a failed checkpoint.
     after_failure: float = 30.0
-    #: An unconfirmed mark is resent after this delay, since the log may not have reached its index.
+    #: How long to wait before resending an unacknowledged mark request. The log may not have reached the checkpoint's
+    #: index the first time.
     mark_again: float = 5.0
 
 
 #: The default intervals.
 PAUSES = CheckpointPauses()
-#: The polling interval of a reader that is waiting for a compaction to finish.
+#: How often a reader polls while waiting for a compaction to finish.
 WAITING_SECONDS: Final = 0.01
 
 
 class Checkpointer:
-    """Creates checkpoints one at a time, in slices.
+    """Creates checkpoints one at a time, splitting the work into small slices.
 
-    The owner passes in the wal actor's reports, and calls `advance` once a turn.
+    The owning actor passes in the wal actor's reports, and calls `advance` once per event loop iteration.
     """
 
     def __init__(
@@ -69,7 +71,7 @@ class Checkpointer:
         report_damage: Callable[[DamageFound], None],
         pauses: CheckpointPauses = PAUSES,
     ) -> None:
-        """The caller must have called `CheckpointFiles.prepare`."""
+        """`CheckpointFiles.prepare` must have been called first."""
         self._files = files
         self._clock = clock
         self._send = send_to_wal
@@ -91,7 +93,7 @@ class Checkpointer:
         self._repair_index: Index = 0
         #: The checkpoint that has been verified since the repair index was set, if any.
         self._verified: CheckpointName | None = None
-        #: The checkpoint index that a peer needs; see `CheckpointWanted.index`.
+        #: The minimum checkpoint index that a peer needs; see `CheckpointWanted.index`.
         self.wanted_by_peer: Index = 0
         self._applied_index: Index = 0
         self._draft: CheckpointDraft | None = None
@@ -101,11 +103,13 @@ class Checkpointer:
         self._verification: Verification | None = None
         #: A checkpoint that is durable, but not yet marked in the log.
         self._unmarked: CheckpointInfo | None = None
-        #: The index of the newest known mark. It may belong to a peer's snapshot that is newer than our checkpoints.
+        #: The index of the latest known checkpoint mark. The mark may be for a snapshot received from a peer, which can
+        #: be newer than any checkpoint created locally.
         self._marked_index: Index = 0
-        #: The newest mark for which `CheckpointsKept` was sent to the wal actor, or None before the first one.
+        #: The index of the latest mark for which `CheckpointsKept` was sent to the wal actor, or None if none has been
+        #: sent yet.
         self._told_mark: Index | None = None
-        #: Checkpoints that turned out to be damaged, and are treated as missing.
+        #: Checkpoints that were found to be damaged. They are treated as missing.
         self._damaged: list[CheckpointName] = []
         self._newest: CheckpointInfo | None = None
         self._next_poll = 0.0
@@ -115,26 +119,26 @@ class Checkpointer:
         self.failed_count = 0
         self._bytes_written = 0
         self._seconds_last = 0.0
-        #: Time from the start of each checkpoint until it is durable.
+        #: How long each checkpoint takes to create and make durable.
         self.seconds = Histogram.of("etcd_debugging_snap_save_total_duration_seconds")
         self._log: structlog.stdlib.BoundLogger = structlog.get_logger()
 
     @property
     def history(self) -> HistoryReader | None:
-        """The history reader whose revisions must not be compacted yet, if any."""
+        """The active history reader, if any. The revisions that it is reading must not be compacted yet."""
         return None if self._draft is None else self._draft.history
 
     # --- input -----------------------------------------------------------------------------------
 
     def wal_started(self) -> None:
-        """Forget the reports of the previous wal process."""
+        """Discard the state reported by the previous incarnation of the wal actor."""
         self._log_size = None
         self._told_mark = None
         self._repair_index = 0
         self._next_mark = 0.0
 
     def store_closes(self) -> None:
-        """Abandon an unfinished copy, because the store that it reads from is being closed."""
+        """Abort any copy in progress, because the store is about to be closed."""
         if self._draft is not None and self._draft.is_copying:
             self._draft.close()
             self._draft = None
@@ -151,7 +155,7 @@ class Checkpointer:
             self._note_mark(size.marked_index)
 
     def marked(self, marked: CheckpointMarked) -> None:
-        """Record that a checkpoint is marked, and release the checkpoints and log that are now obsolete."""
+        """Record that a checkpoint has been marked, and release the checkpoints and log entries it supersedes."""
         self._note_mark(marked.snapshot.index)
 
     def _note_mark(self, index: Index) -> None:
@@ -182,16 +186,16 @@ class Checkpointer:
             self._damaged.append(name)
 
     def note_damaged(self, name: CheckpointName, error: CorruptCheckpoint) -> None:
-        """Treat a damaged checkpoint as missing. If it was the newest, a replacement is made."""
+        """Treat a damaged checkpoint as missing. If it was the newest one, a replacement will be created."""
         if name not in self._damaged:
             self._damaged.append(name)
             self._log.error("a checkpoint is damaged", checkpoint=str(name), error=str(error))
             self._report_damage(DamageFound(Part.CHECKPOINT, error.detail, str(name)))
 
-    # --- turns -----------------------------------------------------------------------------------
+    # --- event loop ------------------------------------------------------------------------------
 
     def advance(self, store: CheckpointSource | None, now: float) -> None:
-        """Run one slice of the work in progress, or start the work that is due."""
+        """Run the next slice of the work in progress, or start any work that is due."""
         if now < self._next_step:
             return
         try:
@@ -225,8 +229,8 @@ class Checkpointer:
             self._applied_index = load_consistent_index(transaction)
             version = load_cluster_version(transaction)[0]
             if awaits_conversion(transaction):
-                # Wait for the store's conversion, because a downgrade assumes that the previous release can read the
-                # next checkpoint.
+                # Wait until the store has been converted, because a downgrade relies on the next checkpoint being
+                # readable by the previous release.
                 return
         newest = self._newest = self._newest_info()
         index = 0 if newest is None else newest.snapshot.index
@@ -267,11 +271,11 @@ class Checkpointer:
         with store.read() as transaction:
             has_changed = load_cluster_version(transaction)[0] != version
         if has_changed:
-            # The draft may come from a store that has not been converted yet.
+            # The new checkpoint may have been started from a store that has not been converted yet.
             self._drop_draft()
 
     def _newest_info(self) -> CheckpointInfo | None:
-        """Return the newest checkpoint whose description can be read."""
+        """Return the newest checkpoint that has a readable description."""
         for name in reversed(self._files.names()):
             if name in self._damaged:
                 continue
@@ -306,7 +310,8 @@ class Checkpointer:
         try:
             pause = self._pause_for_log(draft)
             if pause and draft.has_slice_to_flush:
-                # Flush before copying more, or the kernel would write all dirty pages at once after half a minute.
+                # Flush before copying more data. Otherwise, the kernel would write out all dirty pages in one burst
+                # after 30 seconds.
                 draft.flush_slice()
                 self._next_step = now + pause
                 return
@@ -323,9 +328,10 @@ class Checkpointer:
                 self._made(info)
 
     def _pause_for_log(self, draft: CheckpointDraft) -> float:
-        """Return how long to pause after a slice, to leave a slow disk to the log (`zetcd.actors.disk_pressure`).
+        """Return how long to pause after a slice so that log writes get priority on a slow disk.
 
-        Returns 0 if the disk is fast, or if a compaction or another member waits for this checkpoint.
+        The result is 0 if the disk is fast, or if a compaction or another member is waiting for this checkpoint. See
+        `zetcd.actors.disk_pressure`.
         """
         size, history = self._log_size, draft.history
         is_awaited = self.wanted_by_peer > self._marked_index or (
@@ -333,19 +339,21 @@ class Checkpointer:
         )
         if size is None or size.pause_seconds <= self._pause_seconds or is_awaited:
             return 0.0
-        # Write at least as fast as the log does, so that the log grows by at most the checkpoint's size meanwhile.
+        # Write the checkpoint at least as fast as the log is growing, so that the log grows by no more than the size of
+        # the checkpoint in the meantime.
         is_outgrown = size.bytes_since_mark - self._log_bytes_before > draft.flushed_bytes
         return self._pause_seconds if is_outgrown else size.pause_seconds
 
     def _pause_after(self, draft: CheckpointDraft, took: float) -> float:
-        """Return the interval between the starts of two consecutive steps."""
+        """Return the time from the start of this step to the start of the next one."""
         history = draft.history
         if history is not None and history.is_waiting:
             return WAITING_SECONDS
         if history is not None and history.delays_compaction:
             return 0.0
-        # Copy quickly, because the store must retain the copied state until the end. Use only half a core, though,
-        # because members make their checkpoints at the same index and often share a machine.
+        # Copy quickly, because the store has to retain the state being copied until the copy is complete. However, use
+        # only half a CPU core, because all members create their checkpoints at the same index and often share a
+        # machine.
         return 2 * took if draft.is_copying else self._pause_seconds
 
     def _made(self, info: CheckpointInfo) -> None:
@@ -367,7 +375,8 @@ class Checkpointer:
         if self._kept_count(info) > 1 and not self._repair_index:
             self._offer(info)
         else:
-            # Verify the checkpoint first, because marking it deletes the only other checkpoint or part of the log.
+            # Verify the checkpoint first, because marking it will cause the only other checkpoint, or part of the log,
+            # to be deleted.
             self._read_back(info)
 
     def _drop_draft(self) -> None:
@@ -377,17 +386,19 @@ class Checkpointer:
         self._files.discard_draft()
 
     def _give_up(self, error: OSError, now: float) -> None:
-        """Abandon this checkpoint, for example because the disk is full. The log still has everything."""
+        """Abandon the checkpoint after an error such as a full disk. The data is still safe in the log."""
         self._drop_draft()
         self.failed_count += 1
-        # If the directory was removed, the member has no checkpoint at all.
+        # Retry sooner if the directory was deleted, because the member then has no checkpoint at all.
         is_removed = isinstance(error, FileNotFoundError)
         self._next_poll = now + (self._pauses.poll if is_removed else self._pauses.after_failure)
         self._log.error("no checkpoint could be made", error=str(error), errno=error.errno)
 
     def _step_verification(self, verification: Verification, now: float) -> None:
         self._next_step = now + self._pause_seconds
-        assert self._newest is not None, "only the newest checkpoint is verified"
+        assert self._newest is not None, (
+            "the newest checkpoint must be known while a verification is running"
+        )
         try:
             if verification.step():
                 return
@@ -402,18 +413,18 @@ class Checkpointer:
         self._verification = None
 
     def _offer(self, info: CheckpointInfo) -> None:
-        """Queue a checkpoint for marking.
+        """Queue a checkpoint to be marked in the log.
 
-        If a newer checkpoint is already marked, this one may have been removed, and is skipped.
+        The checkpoint is skipped if a newer one has already been marked, because it may have been deleted.
         """
         if info.snapshot.index < self._repair_index:
-            # This checkpoint is too old to close the log's gap, so it cannot be marked. Waiting for its mark would
-            # delay the next checkpoint.
+            # This checkpoint is too old to cover the gap in the log, so it can never be marked. Waiting for the mark
+            # would only delay the next checkpoint.
             return
         self._unmarked = info if info.snapshot.index > self._marked_index else None
 
     def _mark(self, info: CheckpointInfo, now: float) -> None:
-        """Ask the wal actor to mark the checkpoint. The request is repeated, since the log may have to catch up."""
+        """Ask the wal actor to mark the checkpoint, retrying periodically in case the log has not caught up yet."""
         if now >= self._next_mark:
             self._next_mark = now + self._pauses.mark_again
             self._send(CheckpointMark(info.snapshot))

@@ -1,10 +1,10 @@
-"""Creates the snapshots that clients request, and keeps each file while its client downloads it.
+"""Creates snapshots requested by clients, and keeps each file available while it is being downloaded.
 
     SnapshotRead ──► export as etcd's buckets, one slice per turn ──► digest ──► SnapshotPart ...
 
-This is part of the snapshot actor. It reads the store as a checkpoint does (`zetcd.core.mvcc.history`), so it
-verifies the data and needs no copy other than the file itself. Files are made one at a time. A complete file is
-kept until its client has read all of it, or has been idle for too long.
+This module is part of the snapshot actor. It reads the store in the same way as the checkpointer
+(`zetcd.core.mvcc.history`), so the data is verified and no intermediate copy is needed. Snapshot files are created one
+at a time. A finished file is kept until the client has downloaded all of it or has been idle for too long.
 """
 
 from __future__ import annotations
@@ -34,42 +34,44 @@ from zetcd.runtime.files.secret_file import SecretFile
 from zetcd.runtime.files.write_behind import WriteBehind
 from zetcd.runtime.mailbox import Address
 
-#: The size of one part, which is how much a gateway buffers for a slow client.
+#: The size of each part of a snapshot download. This is also how much data a gateway buffers for a slow client.
 PART_BYTES: Final = 256 * 1024
-#: Limit on concurrent snapshot files. Each is as large as the store's content.
+#: The maximum number of snapshot files that can exist at once. Each file is as large as the data in the store.
 BACKUPS_MAX: Final = 4
-#: A file is removed if its client reads nothing for this long.
+#: A snapshot file is deleted if the client does not read from it for this long.
 IDLE_SECONDS_MAX: Final = 60.0
-#: How long a request waits for the store to open. The store's file is replaced at startup, and by conversions and
-#: defragmentations.
+#: How long a request waits for the store to become available. The store file is replaced at startup, during format
+#: conversion and during defragmentation.
 STORE_SECONDS_MAX: Final = 5.0
-#: The bytes of records that one step handles, which takes about half a millisecond.
+#: The number of record bytes processed per step. A step of this size takes about half a millisecond.
 _STEP_BYTES: Final = 64 * 1024
-#: How far a pause may overrun, since actors sleep in whole milliseconds. The overrun is deducted from the next pause.
+#: How much longer than requested a pause can last, given that actors sleep in whole milliseconds. The extra time is
+#: deducted from the next pause.
 _LATE_SECONDS: Final = 0.001
 
 
 @dataclass(slots=True)
 class _Backup:
-    """One snapshot file and the client that reads it."""
+    """A snapshot file and the client that is downloading it."""
 
     id: int
     reader: Address
-    #: The index that the store must have applied before the snapshot starts.
+    #: The snapshot is not started until the store has applied this index.
     needed_index: Index
     used_at: float
-    #: If this file is still incomplete at this time, throttling stops for all files until it is complete.
+    #: The throttling deadline. If this snapshot is still unfinished at that time, all snapshots run unthrottled until
+    #: it completes.
     rest_until: float
-    #: The generator that builds the file. It is None while the request waits for the store, in which case ``used_at``
-    #: is the start of the wait.
+    #: The generator that builds the file, or None while the request is waiting for the store. While waiting,
+    #: ``used_at`` is the time at which the wait began.
     steps: Generator[None, None, None] | None = None
     file: File | SecretFile | None = None
-    #: Size of the file including its digest; 0 until the file is complete.
+    #: The size of the file including its digest, or 0 until the file is complete.
     total_bytes: int = 0
-    #: Requests that wait for the file to be complete.
+    #: Requests that are waiting for the file to be finished.
     waiting: list[SnapshotRead] = field(default_factory=list)
     writes: WriteBehind | None = None
-    #: The history reader, while the store is being read.
+    #: The history reader. Set only while the store is being read.
     history: HistoryReader | None = None
 
 
@@ -88,7 +90,7 @@ def _slices(
 
 
 class Backups:
-    """The snapshots that clients of this member are saving."""
+    """Manages the snapshots that clients are downloading from this member."""
 
     def __init__(
         self,
@@ -102,10 +104,10 @@ class Backups:
         """The caller must first remove any snapshot files that an earlier process left behind.
 
         Args:
-            files: The checkpoints; snapshots are made beside them.
-            clock: Times the slices, and measures CPU pressure.
-            first_id: The first snapshot id, which must exceed all ids of earlier processes.
-            write_bytes_per_second: The write-back rate of each file.
+            files: The checkpoint files. Snapshots are created in the same directory.
+            clock: Used to time the slices and to measure CPU pressure.
+            first_id: The initial snapshot id. Must be greater than any id used by a previous process.
+            write_bytes_per_second: The rate at which each file is flushed to disk.
             send: Sends a message to a gateway.
         """
         self._files = files
@@ -125,19 +127,19 @@ class Backups:
 
     @property
     def history(self) -> HistoryReader | None:
-        """The history reader whose revisions must not be compacted yet, if any."""
+        """The active history reader, if any. The revisions that it is reading must not be compacted yet."""
         return next((each.history for each in self._backups.values() if each.history), None)
 
     # --- requests -----------------------------------------------------------------------------------
 
     def read(self, sender: Address, request: SnapshotRead, now: float) -> None:
-        """Answer with a part of a snapshot. The first request waits until the whole file has been made."""
+        """Respond with the requested part of a snapshot. The first response is delayed until the file is complete."""
         if not request.snapshot_id:
             self._begin(sender, request, now)
             return
         backup = self._backups.get(request.snapshot_id)
         if backup is None or backup.reader != sender:
-            self._refuse(sender, request, "this snapshot has been removed")
+            self._refuse(sender, request, "the requested snapshot is no longer available")
             return
         backup.used_at = now
         if backup.total_bytes:
@@ -147,7 +149,7 @@ class Backups:
 
     def _begin(self, sender: Address, request: SnapshotRead, now: float) -> None:
         if len(self._backups) >= BACKUPS_MAX:
-            self._refuse(sender, request, f"{BACKUPS_MAX} snapshots are being saved")
+            self._refuse(sender, request, f"{BACKUPS_MAX} snapshots are already being saved")
             return
         self._last_id += 1
         rest_until = now + request.rest_seconds
@@ -156,28 +158,28 @@ class Backups:
         )
 
     def forget(self, reader: Address) -> None:
-        """Remove the snapshots that a dead gateway was reading."""
+        """Delete the snapshots that a gateway was reading when it exited."""
         for backup in [each for each in self._backups.values() if each.reader == reader]:
             self._remove(backup)
 
     def store_closed(self, now: float) -> None:
-        """Restart the unfinished snapshots when the next store is opened."""
+        """Reset any unfinished snapshots, so that they start over once the store is reopened."""
         for backup in self._backups.values():
             if not backup.total_bytes and backup.steps is not None:
                 self._reset(backup)
                 backup.used_at = now
 
-    # --- turns --------------------------------------------------------------------------------------
+    # --- event loop ---------------------------------------------------------------------------------
 
     def advance(self, source: CheckpointSource | None, now: float) -> None:
-        """Build one slice of the oldest incomplete file."""
+        """Write the next slice of the oldest unfinished snapshot file."""
         for backup in [each for each in self._backups.values() if each.total_bytes]:
             if now >= backup.used_at + IDLE_SECONDS_MAX:
                 self._remove(backup)
         making = next((each for each in self._backups.values() if not each.total_bytes), None)
         if making is None or now < self._next_slice:
             return
-        # The store may have been replaced since the gateway checked that this member may serve.
+        # The store may have been replaced after the gateway checked that this member can serve requests.
         if making.steps is None and source is not None and _index_of(source) >= making.needed_index:
             making.steps = self._make(making, source)
         if making.steps is not None:
@@ -207,7 +209,7 @@ class Backups:
             self._next_slice = max(self._next_slice, now - _LATE_SECONDS) + seconds
 
     def _rest(self, making: _Backup, now: float) -> float:
-        """Return the seconds to pause for each second of work."""
+        """Return how many seconds to pause for each second of work."""
         if any(now >= each.rest_until for each in self._backups.values() if not each.total_bytes):
             return 0.0
         if making.history is not None and making.history.delays_compaction:
@@ -224,7 +226,7 @@ class Backups:
         )
 
     def _make(self, backup: _Backup, source: CheckpointSource) -> Generator[None, None, None]:
-        """Write the file's buckets, followed by its digest."""
+        """Write the buckets to the snapshot file, then append the digest."""
         size = 0
         while not size:
             try:
@@ -232,7 +234,7 @@ class Backups:
             except Compacted:
                 self._remove_file(backup)
         file, backup.history = backup.file, None
-        assert file is not None, "it was exported"
+        assert file is not None, "the export must have created the snapshot file"
         digest = hashlib.sha256()
         for offset in range(0, size, SLICE_BYTES):
             digest.update(file.pread(min(SLICE_BYTES, size - offset), offset))
@@ -243,11 +245,11 @@ class Backups:
         self._log.info("snapshot made for a client", bytes=backup.total_bytes)
 
     def _export(self, backup: _Backup, source: CheckpointSource) -> Generator[None, None, int]:
-        """Export the store as etcd's buckets, and return their size. See `HistoryReader.step` for errors."""
+        """Export the store in etcd's bucket format and return the size. See `HistoryReader.step` for exceptions."""
         self._files.require_room(source.size().used_bytes)
         plain = self._filesystem.open(self._path(backup), is_new=True)
         backup.writes = WriteBehind(plain, self._write_bytes_per_second, self._clock.now())
-        # Clients receive the snapshot unencrypted, but a member with keys encrypts the file on its disk.
+        # If encryption keys are configured, the file is encrypted on disk, although the client receives it unencrypted.
         file = backup.file = plain if source.keys is None else SecretFile(plain)
         with source.read() as transaction:
             history = backup.history = HistoryReader(load_state(transaction), is_written=True)
@@ -257,10 +259,10 @@ class Backups:
             yield
         return size
 
-    # --- answers ------------------------------------------------------------------------------------
+    # --- responses ----------------------------------------------------------------------------------
 
     def _answer(self, backup: _Backup, request: SnapshotRead) -> None:
-        assert backup.file is not None, "it is whole"
+        assert backup.file is not None, "a finished snapshot must have an open file"
         size = min(PART_BYTES, backup.total_bytes - request.offset)
         if size <= 0:
             self._refuse(

@@ -1,4 +1,4 @@
-"""Connects each job of the snapshot actor to its messages and to the store."""
+"""Connects each of the snapshot actor's jobs to the messages that it handles and to the store."""
 
 from __future__ import annotations
 
@@ -50,7 +50,7 @@ _GIVEN_UP: Final = "zetcd_copies_given_up_total"
 
 
 def comparison_part(check: DivergenceCheck, store: StoreView) -> Part:
-    """Compare this member's store with the others'."""
+    """Return the actor part that compares this member's store with those of the other members."""
 
     def on_members(sender: Address, _table: MemberTable, now: float) -> None:
         if sender != RAFT:
@@ -72,7 +72,7 @@ def comparison_part(check: DivergenceCheck, store: StoreView) -> Part:
 
 
 def compaction_part(setting: ActorSetting, store: StoreView) -> Part:
-    """Propose automatic compactions."""
+    """Return the actor part that proposes automatic compactions."""
     mailbox = setting.mailbox
     compaction = AutoCompaction(
         setting.config,
@@ -89,7 +89,7 @@ def compaction_part(setting: ActorSetting, store: StoreView) -> Part:
 
 
 def quota_part(space: SpaceWatch, store: StoreView) -> Part:
-    """Forecast when the store will be full, and clear the NOSPACE alarm."""
+    """Return the actor part that forecasts when the store will be full and clears the NOSPACE alarm."""
     return Part(
         {AlarmRequest: plain(space.disarm)},
         advance=lambda now: space.advance(store.backend, now),
@@ -99,7 +99,7 @@ def quota_part(space: SpaceWatch, store: StoreView) -> Part:
 
 
 def checkpoint_part(checkpointer: Checkpointer, store: StoreView) -> Part:
-    """Create checkpoints, and ask the wal actor to mark them in the log."""
+    """Return the actor part that creates checkpoints and asks the wal actor to mark them in the log."""
 
     def on_wanted(wanted: CheckpointWanted) -> None:
         checkpointer.wanted_by_peer = wanted.index
@@ -126,7 +126,7 @@ def checkpoint_part(checkpointer: Checkpointer, store: StoreView) -> Part:
 
 
 def client_snapshot_part(snapshots: Backups, store: StoreView, clock: Clock) -> Part:
-    """Make the snapshots that clients save."""
+    """Return the actor part that creates snapshots for clients."""
     store.before_close.append(lambda: snapshots.store_closed(clock.now()))
     return Part(
         {SnapshotRead: snapshots.read},
@@ -140,7 +140,7 @@ def client_snapshot_part(snapshots: Backups, store: StoreView, clock: Clock) -> 
 
 
 def history_hold_part(mailbox: Mailbox, *readers: Checkpointer | Backups) -> Part:
-    """Tell the apply actor which history is being read, so that it postpones compactions."""
+    """Return the actor part that tells the apply actor not to compact revisions that are still being read."""
     held: Revision | None = None
 
     def started(neighbour: Address) -> None:
@@ -159,7 +159,7 @@ def history_hold_part(mailbox: Mailbox, *readers: Checkpointer | Backups) -> Par
 
 
 def transfer_part(transfer: SnapshotTransfer) -> Part:
-    """Send checkpoints to other members, and fetch one from the leader."""
+    """Return the actor part that sends checkpoints to peers and fetches them from the leader."""
     return Part(
         {SnapshotFetch: lambda _, fetch, now: transfer.fetch(fetch.offer, now)},
         neighbour_started=lambda each: transfer.raft_started() if each == RAFT else None,
@@ -172,7 +172,10 @@ def transfer_part(transfer: SnapshotTransfer) -> Part:
 
 
 def old_port_part(transfer: SnapshotTransfer, follow: Callable[[MemberTable], bool] | None) -> Part:
-    """Open and close the port of `zetcd.compat.snapshot_port`, and tell the raft actor which URLs to advertise."""
+    """Return the actor part that opens and closes the legacy snapshot port (`zetcd.compat.snapshot_port`).
+
+    The part also tells the raft actor which URLs to advertise.
+    """
 
     def on_members(sender: Address, table: MemberTable, _now: float) -> None:
         if sender == APPLY and follow is not None and follow(table):
@@ -182,7 +185,7 @@ def old_port_part(transfer: SnapshotTransfer, follow: Callable[[MemberTable], bo
 
 
 def lanes_part(lanes: SnapshotLanes | None) -> Part:
-    """Carry snapshot transfers over the members' peer ports."""
+    """Return the actor part that routes snapshot transfers through the peer port."""
     if lanes is None:
         return Part({SnapshotFrame: ignore})
 
@@ -194,7 +197,7 @@ def lanes_part(lanes: SnapshotLanes | None) -> Part:
 
 
 def disk_parts(directory: Path, removals: GradualFileSystem) -> list[Part]:
-    """Remove replaced stores, free the blocks of removed files, and write the store's dirty pages."""
+    """Return the actor parts that delete old stores, reclaim disk space and flush the store's dirty pages."""
     replaced, sweep = ReplacedStores(directory, removals), Sweep(directory / TABLES_NAME)
     pause_seconds = 0.0
 
@@ -218,7 +221,7 @@ def disk_parts(directory: Path, removals: GradualFileSystem) -> list[Part]:
 
 
 def scrubber_part(scrubber: Scrubber, store: StoreView, clock: Clock) -> Part:
-    """Search the store, the checkpoints and the log for damage."""
+    """Return the actor part that scans the store, the checkpoints and the log for damage."""
 
     def started(neighbour: Address) -> None:
         if neighbour == WAL:

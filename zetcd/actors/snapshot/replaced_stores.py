@@ -1,7 +1,8 @@
-"""Removes the file that a defragmentation has replaced.
+"""Deletes the old store file after defragmentation has replaced it.
 
-Freeing a large file is slow: 0.4 s for 120 MB during other writes. The process that closes it last pays that cost.
-This actor is allowed to wait for the disk, so it removes the file once every reader has opened the new one.
+Freeing a large file is slow (0.4 s for 120 MB with other writes in progress), and the cost falls on the last process to
+close it. The snapshot actor is allowed to block on disk I/O, so it deletes the old file once every reader has opened
+the new one.
 """
 
 from __future__ import annotations
@@ -15,7 +16,8 @@ from zetcd.runtime.files.checkpoints import TABLES_NAME
 from zetcd.runtime.files.durable import FileSystem
 from zetcd.runtime.lmdb.placement import replaced_stores
 
-#: The time that readers get to open the new file. A slower reader can still use the file that it has open.
+#: How long readers are given to switch to the new file. A reader that takes longer can keep using the file that it
+#: already has open.
 _PAUSE_SECONDS: Final = 1.0
 
 
@@ -23,23 +25,23 @@ class ReplacedStores:
     """Tracks the replaced stores that have not been removed yet."""
 
     def __init__(self, directory: Path, filesystem: FileSystem) -> None:
-        """Look for old stores next to ``directory``, which holds the current one."""
+        """``directory`` contains the current store. Old stores are expected to be alongside it."""
         self._directory = directory
         self._filesystem = filesystem
         self._left: list[Path] = []
         self._remove_at = float("inf")
 
     def store_replaced(self, now: float) -> None:
-        """Record that the store has been replaced again."""
+        """Schedule the old stores for deletion after the store has been replaced."""
         self._left = replaced_stores(self._directory)
         self._remove_at = now + _PAUSE_SECONDS
 
     def advance(self, now: float) -> None:
-        """Remove the old stores once their delay has passed."""
+        """Delete the old stores once the grace period has passed."""
         if now >= self._remove_at:
             self._remove_at = float("inf")
             for left in self._left:
-                # Any files that remain are removed when the apply actor next starts.
+                # Any leftover files are deleted the next time the apply actor starts.
                 with contextlib.suppress(OSError):
                     self._filesystem.unlink(str(left / TABLES_NAME))
                 shutil.rmtree(left, ignore_errors=True)

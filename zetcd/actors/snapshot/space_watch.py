@@ -1,7 +1,7 @@
-"""Connects `zetcd.health.quota.forecast` to a store, and proposes disarming the NOSPACE alarm.
+"""Feeds store measurements to `zetcd.health.quota.forecast`, and proposes disarming the NOSPACE alarm.
 
-This is part of the snapshot actor. Measuring reads the whole store, so it is done only if the store is nearly full or
-growing fast.
+This module is part of the snapshot actor. A measurement has to read the entire store, so one is only taken if the store
+is nearly full or growing quickly.
 """
 
 from __future__ import annotations
@@ -28,12 +28,12 @@ from zetcd.runtime.clock import Clock
 from zetcd.telemetry.metrics import sample
 
 _READ_SECONDS: Final = 2.0
-#: The minimum pause between two measurements.
+#: The minimum interval between measurements.
 _REST_SECONDS_MIN: Final = 30.0
-#: The minimum pause between two measurements, as a multiple of the CPU time that one takes.
+#: The minimum interval between measurements, as a multiple of the CPU time used by the previous measurement.
 _REST_RATIO: Final = 50
-#: Replaces `_REST_RATIO` during an alarm, when an administrator is waiting for the result. Only deletions and
-#: compactions can change the result then.
+#: Used instead of `_REST_RATIO` while an alarm is active, because an administrator is waiting for the result. In that
+#: state, only deletions and compactions can change the result.
 _REST_RATIO_IN_ALARM: Final = 2
 #: The pause after a slice, as a multiple of the slice's duration.
 _PAUSE_RATIO: Final = 2
@@ -41,7 +41,10 @@ _GROWTH: Final = "zetcd_store_growth_bytes_per_second"
 
 
 class SpaceWatch:
-    """Tracks the store's size. Call `advance` once per turn, and at least every few seconds."""
+    """Tracks the store's size.
+
+    Call `advance` once per event loop iteration, and at least every few seconds.
+    """
 
     def __init__(
         self,
@@ -64,14 +67,14 @@ class SpaceWatch:
         self._slice_at = 0.0
         #: The state of the store when the latest measurement started.
         self._measured_store = Reading(0, 0)
-        #: When the latest measurement finished.
+        #: The time at which the latest measurement finished.
         self._measured_at = float("-inf")
-        #: The CPU time that the latest measurement took.
+        #: The CPU time used by the latest measurement.
         self._measure_seconds = 0.0
         self._last_batch_id = 0
 
     def disarm(self, request: AlarmRequest) -> None:
-        """Propose disarming the alarm. The supervisor repeats its request if the proposal is lost."""
+        """Propose disarming the NOSPACE alarm. The supervisor retries its request if the proposal is lost."""
         self._last_batch_id += 1
         batch = ProposalBatch(self._origin, self._last_batch_id, (request,), is_internal=True)
         structlog.get_logger().info("every member has room", disarms=request.alarm.name)
@@ -89,14 +92,15 @@ class SpaceWatch:
             self._step(self._measure, backend, now)
 
     def wake_at(self) -> float:
-        """Return when the next slice of a measurement is due.
+        """Return the time at which the next measurement slice is due.
 
-        Reading the store's size needs no timer, because the actor wakes regularly to report.
+        No timer is needed for reading the store's size, because the actor already wakes up regularly to send its
+        reports.
         """
         return float("inf") if self._measure is None else self._slice_at
 
     def growth(self) -> StoreGrowth:
-        """Return the cause and the rate of the store's growth."""
+        """Return how fast the store is growing and what is causing the growth."""
         live_bytes, forecast = self._forecaster.live_bytes, self._forecast
         live = None if live_bytes is None else int(live_bytes)
         if forecast is None:

@@ -1,4 +1,4 @@
-"""Adds up the live keys and the history of a whole store in slices, as ``zetcdctl du`` does."""
+"""Incrementally computes the total size of a store's live keys and history, like ``zetcdctl du``."""
 
 from __future__ import annotations
 
@@ -14,12 +14,12 @@ from zetcd.gateway.reads.turn import Slices, Turn
 from zetcd.messages.browse import SizesRequest, SizesResponse
 from zetcd.messages.limits import Budget
 
-#: Approximate overhead of a change: its headers, and its entry in the index.
+#: The approximate storage overhead of each change to a key, covering its headers and its index entry.
 _CHANGE_BYTES: Final = 100
 
 
 class StoreMeasure:
-    """Measures the live keys and the history of a store in one pass."""
+    """Measures the size of a store's live keys and history in a single pass."""
 
     def __init__(self) -> None:
         self.live_bytes = 0
@@ -29,7 +29,7 @@ class StoreMeasure:
         self._slices: Slices | None = None
 
     def step(self, transaction: ReadTransaction) -> bool:
-        """Do about a millisecond of work; return whether the sums are complete."""
+        """Do about a millisecond of work, and return whether the measurement is complete."""
         self._turn.transaction, self._turn.view = transaction, View(transaction)
         if self._slices is None:
             request = SizesRequest(separator=b"/", start=self._start, larger_than=sys.maxsize)

@@ -1,4 +1,4 @@
-"""The snapshot actor's access to the store, which the apply actor may replace at any time."""
+"""Gives the snapshot actor access to the store, which the apply actor may replace at any time."""
 
 from __future__ import annotations
 
@@ -14,21 +14,21 @@ from zetcd.runtime.mailbox import Address
 
 
 class OpenedStore(NamedTuple):
-    """The store, open for reading."""
+    """A store that has been opened for reading."""
 
     backend: Backend
-    #: The same store, through the checkpointer's interface.
+    #: The same store, wrapped in the interface that the checkpointer uses.
     source: CheckpointSource
     close: Callable[[], None]
 
 
 class StoreView:
-    """Opens the store when the apply actor announces it, and closes the store before its file is replaced."""
+    """Opens the store once the apply actor reports it ready, and closes it before its file is replaced."""
 
     def __init__(self, open_store: Callable[[], OpenedStore | None]) -> None:
         self._open_store = open_store
         self._store: OpenedStore | None = None
-        #: Functions that end the readers' work before the store is closed.
+        #: Callbacks that stop any reads in progress before the store is closed.
         self.before_close: list[Callable[[], object]] = []
 
     @property
@@ -51,8 +51,8 @@ class StoreView:
             self._close()
 
     def _on_members(self, sender: Address, table: MemberTable, now: float) -> None:
-        # The apply actor sends the member table only after it has replaced any untrusted store file. If there is no
-        # store yet, opening is retried with the next table.
+        # The apply actor only sends the member table after it has replaced any untrusted store file. If the store does
+        # not exist yet, try again when the next table arrives.
         if sender != RAFT:
             self._store = self._store or self._open_store()
 

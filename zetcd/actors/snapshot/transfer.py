@@ -1,11 +1,11 @@
-"""Sends checkpoints to peers that lag behind, and fetches one from the leader.
+"""Sends checkpoints to peers that have fallen behind, and fetches checkpoints from the leader.
 
-This is part of the snapshot actor. Files are read, written and verified in chunks, so no step takes long. The raft
-actor is notified when a fetched checkpoint is verified, durable and renamed, or when the transfer has failed. Retries
-are limited here, because the leader offers the snapshot again after a failure.
+This module is part of the snapshot actor. Files are read, written and verified in chunks to keep each step short. The
+raft actor is notified once a fetched checkpoint has been verified, synced and renamed, or if the transfer fails. Only a
+few retries are made, because the leader offers the snapshot again after a failure.
 
-The sender verifies its file during each transfer, and again when a receiver starts over. A damaged checkpoint is
-reported and replaced.
+The sender verifies the checkpoint file during each transfer, and again if a receiver starts over. A damaged checkpoint
+is reported and replaced.
 """
 
 from __future__ import annotations
@@ -41,15 +41,16 @@ from zetcd.runtime.peers.snapshot_lanes import names_member
 from zetcd.runtime.peers.snapshot_socket import SnapshotFetcher, SnapshotListener
 from zetcd.runtime.peers.times import PeerTimes
 
-#: At least this many chunks are sent per second despite any rate limit, since a receiver treats silence as a failure.
+#: The minimum number of chunks sent per second, however low the rate limit is. The receiver treats a long gap between
+#: chunks as a failure.
 _CHUNKS_PER_SECOND_MIN: Final = 4
-#: Overhead of a frame, in addition to its chunk.
+#: The number of bytes that a frame needs in addition to the chunk it carries.
 _FRAME_OVERHEAD_BYTES: Final = 1024
 #: The maximum number of queued requests per receiver. It is larger than the receiver's request window.
 _REQUESTS_MAX: Final = 64
-#: The maximum number of frames that one turn handles.
+#: The maximum number of frames handled per event loop iteration.
 _FRAMES_PER_TURN_MAX: Final = 64
-#: The maximum number of reconnects when no chunk arrives.
+#: The maximum number of times to reconnect if no chunks are arriving.
 _RETRIES_MAX: Final = 2
 
 
@@ -67,11 +68,11 @@ def sending_options(config: Config) -> SendingOptions:
 
 
 def receiving_options(config: Config) -> ReceivingOptions:
-    """Return the identity and the limits for receiving snapshots."""
+    """Return the options for receiving snapshots, including this member's identity and the transfer limits."""
     return ReceivingOptions(
         cluster_id=config.cluster_id(),
         node_id=config.member_id(),
-        # A chunk must fit into a frame of the peer port.
+        # Each chunk must fit in a single peer frame.
         chunk_bytes=min(
             config.snapshot.chunk_bytes, config.raft.peer_frame_bytes_max - _FRAME_OVERHEAD_BYTES
         ),
@@ -84,7 +85,7 @@ def receiving_options(config: Config) -> ReceivingOptions:
 def listen_url(config: Config) -> str:
     """Return the URL on which to listen for peers that do not fetch snapshots through the peer port.
 
-    With TLS, all peers use the peer port.
+    When TLS is enabled, all peers fetch snapshots through the peer port.
     """
     if _secure_url(config):
         return f"ipc://{inbound_path(config.pipe_dir(), Channel.SNAPSHOT)}"
@@ -112,19 +113,19 @@ def advertised_urls(config: Config, bound: tuple[str, ...]) -> tuple[str, ...]:
 
 
 def _source_of(offer: InstallSnapshot) -> str:
-    """Return the URL from which to fetch an offered snapshot: the sender's snapshot port, or else its peer port."""
+    """Return the URL to fetch an offered snapshot from, preferring the sender's snapshot port to its peer port."""
     return next(filter(names_member, offer.source_urls), offer.source_urls[0])
 
 
 class _Present(NamedTuple):
-    """An offered checkpoint that this member already has."""
+    """An existing local copy of a checkpoint that has been offered to this member."""
 
     offer: InstallSnapshot
     verification: Verification
 
 
 class SnapshotTransfer:
-    """Sends and fetches snapshots: one incoming transfer at a time, and any number of outgoing ones."""
+    """Sends and fetches snapshots, with one incoming transfer at a time and any number of outgoing ones."""
 
     def __init__(  # noqa: PLR0913 - what it works with, and whom it informs
         self,
@@ -147,7 +148,7 @@ class SnapshotTransfer:
         self._sender = Sender(sending_options(config), clock.now())
         #: The open checkpoint for each receiver. The file stays readable even if it is pruned.
         self._open: dict[bytes, tuple[CheckpointInfo, File]] = {}
-        #: The running verifications of the checkpoints that are being sent.
+        #: Verifications in progress for the checkpoints being sent.
         self._checking: dict[CheckpointName, Verification] = {}
         self._receiver: Receiver | None = None
         self._incoming: IncomingCheckpoint | None = None
@@ -168,9 +169,10 @@ class SnapshotTransfer:
     # --- fetching ----------------------------------------------------------------------------------
 
     def fetch(self, offer: InstallSnapshot, now: float) -> None:
-        """Fetch an offered snapshot, unless an intact copy is here. A transfer in progress is finished first."""
+        """Fetch an offered snapshot, unless there is an intact local copy or a transfer is already in progress."""
         if self._receiver is not None:
-            # Whichever snapshot is offered, the transfer in progress will finish sooner than a new one.
+            # Let the current transfer continue. It will finish sooner than a new one would, regardless of which
+            # snapshot is being offered.
             self._receiver.offer = self._newer_offer(self._receiver.offer, offer)
         elif self._present is not None:
             self._present = self._present._replace(
@@ -202,7 +204,7 @@ class SnapshotTransfer:
         )
 
     def _examine(self, offer: InstallSnapshot, now: float) -> None:
-        """Start verifying the local copy of an offered snapshot, before the log is restarted from it."""
+        """Start verifying the local copy of an offered snapshot, before the log is reset to that snapshot."""
         name = name_of(offer.snapshot)
         try:
             self._present = _Present(offer, self._files.verification(name))
@@ -235,7 +237,7 @@ class SnapshotTransfer:
 
     @staticmethod
     def _newer_offer(current: InstallSnapshot, offer: InstallSnapshot) -> InstallSnapshot:
-        """Return the offer to answer, since the same snapshot may be offered again in a newer term."""
+        """Choose which offer to respond to, given that the same snapshot can be offered again in a later term."""
         return offer if offer.snapshot == current.snapshot else current
 
     def _advance_fetch(self, receiver: Receiver, incoming: IncomingCheckpoint, now: float) -> None:
@@ -308,7 +310,7 @@ class SnapshotTransfer:
             self._check(name, verification)
 
     def _check(self, name: CheckpointName, verification: Verification) -> None:
-        """Verify a slice of a checkpoint that is being sent."""
+        """Verify the next slice of a checkpoint that is being sent to a peer."""
         try:
             if verification.step():
                 return
@@ -350,12 +352,12 @@ class SnapshotTransfer:
             self._close_file(due.receiver)
 
     def _file_for(self, receiver: bytes, request: SnapshotRequest) -> tuple[CheckpointInfo, File]:
-        """Return the open file that a receiver asks for.
+        """Return the checkpoint file that a receiver has requested, opening it if necessary.
 
         Raises:
             PermissionError: the receiver belongs to another cluster.
-            FileNotFoundError: there is no such checkpoint (any more).
-            CorruptCheckpoint: it is damaged.
+            FileNotFoundError: the checkpoint does not exist or has been deleted.
+            CorruptCheckpoint: the checkpoint is damaged.
         """
         if request.cluster_id != self._files.cluster_id:
             raise PermissionError(f"this member belongs to cluster {self._files.cluster_id:x}")
@@ -382,7 +384,7 @@ class SnapshotTransfer:
         if known is not None:
             known[1].close()
 
-    # --- turns -------------------------------------------------------------------------------------
+    # --- event loop --------------------------------------------------------------------------------
 
     def advance(self, now: float) -> None:
         """Advance the incoming and outgoing transfers."""
@@ -417,7 +419,7 @@ class SnapshotTransfer:
         )
 
     def close(self) -> None:
-        """Abandon all transfers, but keep the received data for the next attempt."""
+        """Abort all transfers, but keep the data received so far for the next attempt."""
         self._end_examination()
         self._stop_fetch()
         for receiver in list(self._open):

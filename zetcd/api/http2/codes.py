@@ -9,7 +9,7 @@ from zetcd.errors import Code
 
 
 class ErrorCode(IntEnum):
-    """Error codes of RST_STREAM and GOAWAY (RFC 9113 §7)."""
+    """Error codes used in RST_STREAM and GOAWAY frames (RFC 9113 §7)."""
 
     NO_ERROR = 0
     PROTOCOL_ERROR = 1
@@ -28,7 +28,7 @@ class ErrorCode(IntEnum):
 
 
 class ConnectionFault(Exception):
-    """A protocol violation by the peer that ends the connection with GOAWAY."""
+    """Raised when a protocol violation by the peer requires closing the connection with GOAWAY."""
 
     def __init__(self, code: ErrorCode, reason: str) -> None:
         super().__init__(reason)
@@ -37,7 +37,10 @@ class ConnectionFault(Exception):
 
 
 class StreamFault(Exception):
-    """A protocol violation by the peer that ends one stream with RST_STREAM. The connection stays open."""
+    """Raised when a protocol violation by the peer requires resetting one stream with RST_STREAM.
+
+    The connection stays open.
+    """
 
     def __init__(self, stream_id: int, code: ErrorCode) -> None:
         super().__init__(f"stream {stream_id}: {code.name}")
@@ -46,10 +49,10 @@ class StreamFault(Exception):
 
 
 class GrpcStatus(NamedTuple):
-    """How a call ended."""
+    """The final status of a gRPC call."""
 
     code: Code
-    #: The status text, for people and for clients that recognize errors by their text.
+    #: The human-readable status message. Some clients also match on this text to identify errors.
     message: str = ""
     #: Serialized ``google.rpc.Status`` for ``grpc-status-details-bin``, or empty if there is none.
     details: bytes = b""

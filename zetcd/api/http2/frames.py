@@ -10,7 +10,7 @@ from typing import Final
 
 PREFACE: Final = b"PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n"
 
-#: The nine-byte frame header: length and type as one number, then the flags and the stream id.
+#: The nine-byte frame header: the length and type packed into one integer, followed by the flags and the stream id.
 FRAME_HEADER: Final = struct.Struct(">IBI")
 FRAME_HEADER_BYTES: Final = 9
 #: HTTP/2's default payload limit, which is also the largest payload that we accept or send.
@@ -39,9 +39,9 @@ SETTINGS_INITIAL_WINDOW_SIZE: Final = 4
 SETTINGS_MAX_FRAME_SIZE: Final = 5
 SETTINGS_MAX_HEADER_LIST_SIZE: Final = 6
 
-#: Stream ids and window increments have 31 bits. The top bit is reserved and ignored.
+#: Stream ids and window increments are 31 bits wide. The top bit is reserved and ignored.
 LOW_31_BITS: Final = 0x7FFF_FFFF
-#: The initial flow-control window of streams and connections.
+#: The initial flow-control window size for streams and connections.
 WINDOW_BYTES_DEFAULT: Final = 65_535
 WINDOW_BYTES_MAX: Final = 0x7FFF_FFFF
 
@@ -54,7 +54,7 @@ SETTINGS_ACK: Final = FRAME_HEADER.pack(SETTINGS, ACK, 0)
 
 
 def pack_frame(kind: int, flags: int, stream_id: int, payload: bytes) -> bytes:
-    """Return one frame."""
+    """Encode a single frame."""
     return FRAME_HEADER.pack(len(payload) << 8 | kind, flags, stream_id) + payload
 
 
@@ -80,7 +80,7 @@ def pack_rst_stream(stream_id: int, code: int) -> bytes:
 
 
 def pack_ping(opaque: bytes, *, is_ack: bool) -> bytes:
-    """Return a PING frame with its eight opaque bytes."""
+    """Return a PING frame that carries the given eight bytes of opaque data."""
     return pack_frame(PING, ACK if is_ack else 0, 0, opaque)
 
 

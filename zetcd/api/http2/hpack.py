@@ -1,11 +1,11 @@
-"""Decodes a peer's header blocks (RFC 7541), and encodes our own without keeping state.
+"""Implements HPACK (RFC 7541): a decoder for incoming header blocks and a stateless encoder.
 
-Our headers never enter the peer's dynamic table. We send only literals without indexing and static table entries,
-which do not depend on that table, so response header blocks can be constants.
+We never add headers to the peer's dynamic table. We send only static table entries and literals without indexing.
+Neither depends on the dynamic table, so response header blocks can be constants.
 
 Invariants:
-    - `table_bytes` is the size of the dynamic table as RFC 7541 §4.1 counts it, and never above
-      `_table_bytes_max`, which is never above what we agreed to.
+    - `table_bytes` is the dynamic table size as defined in RFC 7541 §4.1. It never exceeds `_table_bytes_max`, which in
+      turn never exceeds the negotiated limit.
 """
 
 from __future__ import annotations
@@ -15,13 +15,13 @@ from typing import Final
 from zetcd.api.http2.codes import ConnectionFault, ErrorCode
 from zetcd.api.http2.huffman import decode_huffman
 
-#: A header's name and value. It is not typed as a pair, because compiled code copies pairs, and a small block may
-#: refer to one large table entry thousands of times.
+#: A header's name and value. The type is a variable-length tuple because compiled code copies fixed-length tuples, and
+#: a small block may reference one large table entry thousands of times.
 Field = tuple[bytes, ...]
 
 #: SETTINGS_HEADER_TABLE_SIZE; we leave it at its default.
 TABLE_BYTES_AGREED: Final = 4096
-#: The size charged for a table entry in addition to its name and value.
+#: The overhead added to the name and value lengths when computing the size of a table entry.
 ENTRY_OVERHEAD_BYTES: Final = 32
 #: The maximum size of an encoded integer. Five bytes hold 28 bits, which exceeds any length that we accept.
 _INTEGER_BYTES_MAX: Final = 5
@@ -40,7 +40,7 @@ _STATIC_NAMES: Final = (
 
 
 def _static_table() -> list[Field]:
-    """Return the static table of RFC 7541 Appendix A. Index 0 is unused."""
+    """Return the static table defined in RFC 7541 Appendix A. Index 0 is unused."""
     table: list[Field] = [(b"", b"")]
     for row in _STATIC_NAMES.split(b"|"):
         name, _, value = row.partition(b" ")
@@ -58,7 +58,7 @@ def _fault(reason: str) -> ConnectionFault:
 
 
 class HeaderDecoder:
-    """Decodes the header blocks of one peer, and maintains the dynamic table for them."""
+    """Decodes header blocks from a single peer and maintains the associated dynamic table."""
 
     __slots__ = ("_table", "_table_bytes_max", "has_changed", "table_bytes")
 
@@ -67,23 +67,23 @@ class HeaderDecoder:
         self._table: list[Field] = []
         self._table_bytes_max = TABLE_BYTES_AGREED
         self.table_bytes = 0
-        #: Whether the last block changed the table, after which the same bytes may decode differently.
+        #: Whether the last block modified the dynamic table. If so, the same bytes may now decode differently.
         self.has_changed = False
 
     def decode(self, block: bytes) -> list[Field]:
-        """Return the fields of a whole block.
+        """Decode a complete header block and return its fields.
 
         Raises:
-            ConnectionFault: COMPRESSION_ERROR; our table may no longer match the peer's.
+            ConnectionFault: decoding failed (COMPRESSION_ERROR), so our table may no longer match the peer's.
         """
         self.has_changed = False
         try:
             return self._decode(block)
         except IndexError:
-            raise _fault("a header block is cut short or names an unknown entry") from None
+            raise _fault("header block is truncated or references an unknown table entry") from None
 
     def _decode(self, block: bytes) -> list[Field]:
-        # This is inlined for speed. It decodes the headers of a call with a deadline in about 5 us.
+        # Inlined for speed. Decoding the headers takes about 5 us for a call that has a deadline.
         fields: list[Field] = []
         position, end = 0, len(block)
         while position < end:
@@ -97,7 +97,7 @@ class HeaderDecoder:
                 continue
             if byte & 0xE0 == 0x20:
                 if fields:
-                    raise _fault("a table size update after a header")
+                    raise _fault("table size update must precede all header fields")
                 size = byte & 0x1F
                 if size == 0x1F:
                     size, position = _integer(block, position, 0x1F)
@@ -135,13 +135,13 @@ class HeaderDecoder:
 
     def _resize(self, size: int) -> None:
         if size > TABLE_BYTES_AGREED:
-            raise _fault("a table larger than agreed")
+            raise _fault("table size exceeds the negotiated limit")
         self.has_changed = True
         self._table_bytes_max = size
         self._evict()
 
     def _evict(self) -> None:
-        """Drop the oldest entries until the rest fit. An oversized entry empties the table."""
+        """Evict the oldest entries until the table is within its size limit. An oversized entry empties the table."""
         count = 0
         for name, value in self._table:
             if self.table_bytes <= self._table_bytes_max:
@@ -161,11 +161,11 @@ def _integer(block: bytes, position: int, prefix: int) -> tuple[int, int]:
         if byte < 0x80:
             return value, position
         shift += 7
-    raise _fault("an integer of too many bytes")
+    raise _fault("encoded integer is too long")
 
 
 def _string(block: bytes, position: int) -> tuple[bytes, int]:
-    """Return a string literal and where it ends (RFC 7541 §5.2)."""
+    """Decode a string literal, and return it with its end offset (RFC 7541 §5.2)."""
     byte = block[position]
     position += 1
     length = byte & 0x7F
@@ -173,12 +173,12 @@ def _string(block: bytes, position: int) -> tuple[bytes, int]:
         length, position = _integer(block, position, 0x7F)
     end = position + length
     if end > len(block):
-        raise _fault("a string longer than its block")
+        raise _fault("string extends past the end of the header block")
     literal = block[position:end]
     return (decode_huffman(literal) if byte & 0x80 else literal), end
 
 
-# --- our own blocks -----------------------------------------------------------------------------
+# --- encoding -----------------------------------------------------------------------------------
 
 _STATUS_INDEXED: Final = {200: b"\x88", 400: b"\x8c", 404: b"\x8d"}
 _STATUS_NAME_INDEX: Final = 8
@@ -198,11 +198,11 @@ def _pack_string(text: bytes) -> bytes:
 
 
 def pack_status(status: int) -> bytes:
-    """Return the ``:status`` field of a block."""
+    """Encode the ``:status`` pseudo-header."""
     indexed = _STATUS_INDEXED.get(status)
     return indexed or bytes((_STATUS_NAME_INDEX,)) + _pack_string(b"%d" % status)
 
 
 def pack_field(name: bytes, value: bytes) -> bytes:
-    """Encode a field other than ``:status`` as a literal that never enters the peer's table."""
+    """Encode a field other than ``:status`` as a literal that is not added to the peer's dynamic table."""
     return b"\x00" + _pack_string(name) + _pack_string(value)

@@ -1,8 +1,8 @@
 """Decodes HPACK's Huffman code (RFC 7541 §5.2 and Appendix B), one byte at a time.
 
-The code is canonical, so the lengths of its code words define it completely. Decoding walks a table with one row
-for each inner node of the code's tree and one column for each byte; a row is made when it is first
-needed, since text needs a few dozen of the 256.
+HPACK uses a canonical Huffman code, so the code word lengths fully define it. The decoder uses a lookup table with one
+row per internal tree node and one column per byte value. Rows are built lazily, because typical text uses only a few
+dozen of the 256.
 """
 
 from __future__ import annotations
@@ -92,7 +92,7 @@ _ROWS: Final[list[_Row | None]] = [None] * _FAILED + [[(_FAILED, b"")] * 256]
 
 
 def _make_row(state: int) -> _Row:
-    """Return, for each byte, the state it leads to and the symbols it completes."""
+    """Build the table row that maps each input byte to the next state and the decoded symbols."""
     row: _Row = []
     for byte in range(256):
         node, completed = state, bytearray()
@@ -114,7 +114,7 @@ def decode_huffman(coded: bytes) -> bytes:
     """Decode a Huffman-coded string.
 
     Raises:
-        ConnectionFault: COMPRESSION_ERROR; end-of-string or wrong padding.
+        ConnectionFault: the input contains the end-of-string symbol or invalid padding (COMPRESSION_ERROR).
     """
     state = 0
     parts: list[bytes] = []
@@ -122,5 +122,7 @@ def decode_huffman(coded: bytes) -> bytes:
         state, completed = (_ROWS[state] or _make_row(state))[byte]
         parts.append(completed)
     if state not in _ENDS:
-        raise ConnectionFault(ErrorCode.COMPRESSION_ERROR, "wrong end of a Huffman string")
+        raise ConnectionFault(
+            ErrorCode.COMPRESSION_ERROR, "Huffman string is not properly terminated"
+        )
     return b"".join(parts)

@@ -12,12 +12,12 @@ from zetcd.errors import Code
 #: The prefix of a gRPC message, which holds the compression flag and the length.
 PREFIX: Final = struct.Struct(">BI")
 PREFIX_BYTES: Final = 5
-#: Window bits that make zlib expect gzip's header.
+#: The window bits value that makes zlib expect a gzip header.
 _GZIP: Final = 16 + zlib.MAX_WBITS
 
 
 class BadMessage(Exception):
-    """An invalid message, which ends its call."""
+    """Raised when a gRPC message is invalid. The call fails with the given status."""
 
     def __init__(self, code: Code, text: str) -> None:
         super().__init__(text)
@@ -28,7 +28,7 @@ def take_message(assembly: bytearray, bytes_max: int, *, is_gzip: bool) -> bytes
     """Remove and return the first message of ``assembly``, or return None if it is incomplete.
 
     Raises:
-        BadMessage: the prefix announces an oversized message, or the compression was not negotiated.
+        BadMessage: the length in the prefix exceeds the limit, or the message uses compression that was not negotiated.
     """
     if len(assembly) < PREFIX_BYTES:
         return None

@@ -1,6 +1,7 @@
-"""Object stores for backups: objects with names, each written once and never changed.
+"""Object stores for backups, which hold named, immutable objects.
 
 How it works
-    `object_store` is the interface. `directory` implements it with files, and `cloud` with a service such as S3, helped
-    by `cloud_settings`. `opening` finds the store that a URL names. `age_keys` encrypts and decrypts.
+    `object_store` defines the interface. `directory` implements it on a file system, and `cloud` implements it on a
+    service such as S3, using settings from `cloud_settings`. `opening` selects the store for a given URL. `age_keys`
+    handles encryption and decryption.
 """

@@ -1,6 +1,6 @@
 """Encrypts archives with age (https://age-encryption.org), a format that other programs can also read.
 
-The archiver has only public keys. A restore needs the file with the secret key.
+The archiver only needs public keys. Restoring requires the secret key file.
 """
 
 from __future__ import annotations
@@ -28,7 +28,7 @@ def sealing_for(recipients: Sequence[str]) -> Cipher:
         try:
             keys.append(pyrage.x25519.Recipient.from_str(each))
         except pyrage.RecipientError:
-            limit = "a public key such as age1…, as zetcd backup key prints it"
+            limit = "a public key such as age1…, as printed by zetcd backup key"
             shown = "a secret key" if each.upper().startswith("AGE-SECRET") else each
             raise InvalidArgument(field="--recipient", value=shown, limit=limit) from None
 
@@ -39,14 +39,14 @@ def sealing_for(recipients: Sequence[str]) -> Cipher:
 
 
 class Identities:
-    """The secret keys in a file."""
+    """The secret keys loaded from an identity file."""
 
     def __init__(self, file: Path) -> None:
         """Read the keys from the file.
 
         Raises:
-            InvalidArgument: the file has no keys, or something else.
-            OSError: it cannot be read.
+            InvalidArgument: the file contains no keys, or contains a line that is not a valid key.
+            OSError: the file cannot be read.
         """
         self._file = file
         lines = (each.strip() for each in file.read_text(errors="replace").splitlines())
@@ -59,27 +59,27 @@ class Identities:
         except pyrage.IdentityError:
             self._keys = []
         if not self._keys:
-            # The error does not quote the file, which may contain a secret.
-            limit = "a file with lines AGE-SECRET-KEY-1…, as zetcd backup key writes it"
+            # Keep the file's contents out of the error message, because they may include a secret.
+            limit = "a file containing AGE-SECRET-KEY-1… lines, as written by zetcd backup key"
             raise InvalidArgument(field="--identity", value=str(file), limit=limit)
 
     @property
     def recipients(self) -> tuple[str, ...]:
-        """The public keys."""
+        """The corresponding public keys."""
         return tuple(str(each.to_public()) for each in self._keys)
 
     def unseal(self, content: bytes) -> bytes:
         """Decrypt content with these keys.
 
         Raises:
-            ArchiveMismatch: these keys do not fit.
+            ArchiveMismatch: none of the keys can decrypt the content.
         """
         try:
             return bytes(pyrage.decrypt(content, self._keys))
         except pyrage.DecryptError as error:
             raise ArchiveMismatch(
-                f"the keys in {self._file} do not open a file of the archive ({error}): zetcd backup list shows which "
-                "keys each point needs, and one file can hold several"
+                f"cannot decrypt an archive file with the keys in {self._file} ({error}): run zetcd backup list "
+                "to see which keys each restore point requires. A key file can contain multiple keys"
             ) from None
 
 
@@ -87,7 +87,7 @@ def write_identity(file: Path) -> str:
     """Generate a secret key, write it to a new file that only its owner can read, and return the public key.
 
     Raises:
-        OSError: there is such a file, or it cannot be written.
+        OSError: the file already exists or cannot be written.
     """
     key = pyrage.x25519.Identity.generate()
     public = str(key.to_public())

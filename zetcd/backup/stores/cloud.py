@@ -1,4 +1,4 @@
-"""Keeps backups in an object store: S3 and compatible servers, Google Cloud Storage, Azure. Uses obstore."""
+"""Stores backups in S3, an S3-compatible server, Google Cloud Storage or Azure, using obstore."""
 
 from __future__ import annotations
 
@@ -29,53 +29,57 @@ from zetcd.errors import InvalidArgument
 if TYPE_CHECKING:
     from obstore.store import ClientConfig, RetryConfig, S3Config
 
-#: Larger objects are sent in parts.
+#: Objects larger than this are sent as multipart uploads.
 _WHOLE_BYTES: Final = 32 * 1024 * 1024
-#: obstore sends 12 parts of 5 MiB at once, and they share the bandwidth.
+#: Bytes in flight during a multipart upload. obstore sends 12 parts of 5 MiB concurrently, so they share the available
+#: bandwidth.
 _PARTS_BYTES: Final = 12 * 5 * 1024 * 1024
 _CHECK_CONTENT: Final = b"zetcd checks with this file that the object store keeps what it accepts\n"
-#: Matches S3's error for an upload without a checksum to a bucket with Object Lock.
+#: Matches the error that S3 returns when an upload to an Object Lock bucket has no checksum.
 NEEDS_CHECKSUM: Final = re.compile(r"Content-MD5|x-amz-checksum", re.IGNORECASE)
 NO_BUCKET: Final = re.compile(r"NoSuchBucket|ContainerNotFound|bucket does not exist")
 _DENIED: Final = re.compile(r"AccessDenied|PermissionDenied|status: 403")
 
-#: Patterns in the error text, each with its explanation. The first match is used.
+#: Maps error message patterns to explanations. The first match wins.
 _CAUSES: Final = tuple(
     (re.compile(pattern), advice)
     for pattern, advice in (
         (r"UnknownIssuer|BadSignature|CaUsedAsEndEntity",
-         "the server's certificate is not signed by a trusted authority: name its PEM file in ZETCD_BACKUP_CA_FILE"),
-        (r"NotValidForName", "the server's certificate is for another name: use that name in the endpoint"),
-        (r"InvalidCertificate", "the server's certificate is invalid or expired: check it, and the clock"),
-        (r"InvalidMessage|InvalidContentType", "the server does not speak TLS: check the endpoint's scheme and port"),
+         ("the server's certificate is not signed by a trusted CA: set ZETCD_BACKUP_CA_FILE to the path of the "
+"CA's PEM file")),
+        (r"NotValidForName", ("the server's certificate was issued for a different host name: use that name in the endpoint")),
+        (r"InvalidCertificate", ("the server's certificate is invalid or has expired: check the certificate and the system clock")),
+        (r"InvalidMessage|InvalidContentType", "the server is not using TLS: check the endpoint's scheme and port"),
         (r"latest/api/token|latest/meta-data|computeMetadata|oauth2/token|token request|(EKS|Task) ?[Cc]red",
-         "no credentials could be fetched: check that this machine or pod has a role or identity"),
-        (r"ConnectionRefused", "the connection was refused: check the endpoint, the proxy, and that the server runs"),
-        (r"dns error|failed to lookup", "the server's name was not found: check the endpoint and the name server"),
-        (r"Unreachable", "there is no route to the server: check the network and the proxy"),
-        (r"TimedOut|kind: Timeout", "the server did not answer in time: check the endpoint, firewalls and the proxy"),
+         "could not fetch credentials: check that a role or identity is assigned to this machine or pod"),
+        (r"ConnectionRefused", ("the connection was refused: check the endpoint and proxy settings, and make sure that the server "
+"is running")),
+        (r"dns error|failed to lookup", ("the server's host name could not be resolved: check the endpoint and the DNS settings")),
+        (r"Unreachable", "there is no route to the server: check the network and proxy settings"),
+        (r"TimedOut|kind: Timeout", ("the server did not respond in time: check the endpoint, firewall and proxy settings")),
         (NO_BUCKET.pattern, "the bucket does not exist: create it, or correct the URL"),
-        (r"RequestTimeTooSkewed", "this machine's clock is wrong: set it"),
+        (r"RequestTimeTooSkewed", "this machine's clock is wrong: correct the system time"),
         (r"ExpiredToken|TokenRefreshRequired", "the credentials have expired: renew them"),
         (r"SignatureDoesNotMatch|InvalidAccessKeyId|AuthenticationFailed|InvalidToken|Unauthenticated",
-         "the credentials are wrong: check the key and its secret"),
+         "the credentials are invalid: check the access key and secret"),
         (r"PermanentRedirect|AuthorizationHeaderMalformed|BareRedirect",
-         "the bucket is in another region: set AWS_REGION"),
-        (NEEDS_CHECKSUM.pattern, "the bucket needs checksums (Object Lock): set AWS_CHECKSUM_ALGORITHM=sha256"),
-        (r"QuotaExceeded|StorageFull|status: 507", "the object store is full: free space or raise its quota"),
+         "the bucket is in a different region: set AWS_REGION"),
+        (NEEDS_CHECKSUM.pattern, "the bucket requires checksums (Object Lock): set AWS_CHECKSUM_ALGORITHM=sha256"),
+        (r"QuotaExceeded|StorageFull|status: 507", "the object store is full: free up space or increase its quota"),
         (_DENIED.pattern,
-         "access is denied: the credentials need permission to list, read, write and delete in this folder"),
-        (r"NotImplemented", "the server lacks a feature: archives need conditional writes (If-None-Match)"),
+         "access is denied: the credentials must have list, read, write and delete permissions on this folder"),
+        (r"NotImplemented", ("the server does not support a required feature: archiving relies on conditional writes "
+"(If-None-Match)")),
     )
 )  # fmt: skip
-#: Patterns for secrets in a URL, which can have a signature in its query and a password before its host.
+#: Patterns for redacting URLs, which may contain a signature in the query string or a password before the host name.
 _QUERY: Final = re.compile(r"\?[^\s\"]+")
 _USER: Final = re.compile(r"(?<=://)[^/\s]*@")
 _TEXT_MAX: Final = 400
 
 
 class CloudStore:
-    """Objects below a URL such as ``s3://bucket/prod``; implements `ObjectStore`."""
+    """An `ObjectStore` that stores objects under a URL such as ``s3://bucket/prod``."""
 
     def __init__(
         self,
@@ -88,13 +92,13 @@ class CloudStore:
         """Configure the store without connecting to it.
 
         Args:
-            url: with the scheme ``s3``, ``gs`` or ``az``.
-            seconds_max: longest time for which a request is retried.
-            whole_bytes: objects up to this size are sent in one request.
-            may_ask_metadata: without credentials in the environment, ask the platform's metadata service.
+            url: an ``s3``, ``gs`` or ``az`` URL.
+            seconds_max: the maximum time to spend retrying a request.
+            whole_bytes: the maximum object size to upload in a single request.
+            may_ask_metadata: whether to query the platform's metadata service if the environment has no credentials.
 
         Raises:
-            InvalidArgument: credentials are missing, or a setting is wrong.
+            InvalidArgument: credentials are missing, or a setting is invalid.
         """
         self._url = url
         self._whole_bytes = whole_bytes
@@ -110,9 +114,11 @@ class CloudStore:
                 "base": 2,
             },
         }
-        #: Checksums are sent only after the server asks for them, because some S3-compatible servers reject them.
+        #: Checksums are enabled only once the server reports that it requires them, because some S3-compatible servers
+        #: reject them.
         self._may_add_checksums = scheme == "s3"
-        # Objects are deleted one by one, and some servers lack DeleteObjects.
+        # Disable bulk deletion, because objects are deleted individually anyway and some servers do not support
+        # DeleteObjects.
         self._s3: S3Config = {"disable_bulk_delete": True}
         self._ignores_conditions = False
         try:
@@ -126,7 +132,7 @@ class CloudStore:
 
     @contextmanager
     def _answers(self, *, is_of_object: bool = False) -> Iterator[None]:
-        """Convert the library's errors to `OSError`. Only the lookup of an object can result in "not found"."""
+        """Convert obstore errors to `OSError`. Only object lookups can raise `FileNotFoundError`."""
         try:
             yield
         except FileNotFoundError as error:
@@ -138,7 +144,7 @@ class CloudStore:
             kind = PermissionError if _DENIED.search(str(error)) else OSError
             raise kind(self._explained(error)) from None
         except BaseException as error:
-            # The exception class of a Rust panic cannot be imported, so compare its name.
+            # The exception class for Rust panics cannot be imported, so match it by name.
             if type(error).__name__ != "PanicException":
                 raise
             raise OSError(f"{self._explained(error)}: check the endpoint and region") from None
@@ -156,7 +162,7 @@ class CloudStore:
         )
 
     def _store_for(self, bytes_count: int) -> LibraryStore:
-        """Return a store whose timeout is long enough to transfer this many bytes over a slow link."""
+        """Return a store whose timeout allows a transfer of the given size to finish over a slow connection."""
         timeout = longer_timeout(urlsplit(self._url).scheme, os.environ, bytes_count)
         return self._opened({**self._options, "timeout": timeout}) if timeout else self._store
 
@@ -174,8 +180,8 @@ class CloudStore:
             is_kept = False
         if not is_kept or name not in [each.name for each in self.listed(name[:-1])]:
             raise OSError(
-                f"{self._url}: the object store accepted {name}, but does not return or list it as it was "
-                "written: use a store that reads its own writes"
+                f"{self._url}: the object store accepted {name}, but reading or listing it did not return what "
+                "was written: use a store with read-after-write consistency"
             )
 
     def _exists(self, name: str) -> bool:
@@ -211,7 +217,10 @@ class CloudStore:
         return True
 
     def _put_large(self, name: str, parts: Iterator[bytes]) -> bool:
-        """Upload an object in parts. This cannot be conditional, but concurrent writers write identical bytes."""
+        """Store an object using a multipart upload.
+
+        Multipart uploads cannot be conditional. This is safe because concurrent writers upload identical bytes.
+        """
         if self._exists(name):
             return False
         failures: list[Exception] = []
@@ -243,7 +252,8 @@ class CloudStore:
             return obstore.head(self._store, name)["size"]
 
     def listed(self, prefix: str = "") -> list[StoredObject]:
-        # The library lists only whole folders. Names are sorted, so those before the prefix can be skipped.
+        # obstore can only list entire folders. The listing is sorted, so use an offset to skip the names that sort
+        # before the prefix.
         folder, _, beginning = prefix.rpartition("/")
         found: list[StoredObject] = []
         with self._answers():
@@ -262,13 +272,16 @@ class CloudStore:
             obstore.delete(self._store, name)
 
     def remove_leftovers(self) -> None:
-        """Do nothing, because incomplete uploads are left to the bucket's lifecycle rules."""
+        """Do nothing. Cleaning up incomplete uploads is left to the bucket's lifecycle rules."""
 
 
 def explained(error: BaseException, secrets: Iterable[tuple[str, str]]) -> str:
-    """Return the cause, the next step and the library's message in one line, with the values of ``secrets`` removed.
+    """Format an error as a single line with the cause, a suggested fix and obstore's original message.
 
-    The first line of such an error is often only "error sending request". The cause is in the debug text below it.
+    The values in ``secrets`` are redacted.
+
+    The first line of an obstore error is often just "error sending request", so the cause has to be taken from the
+    debug text that follows.
     """
     whole = str(error)
     text = " ".join(whole.partition("\n\nDebug source")[0].split())

@@ -1,7 +1,7 @@
-"""Turns the environment into settings for obstore: credentials, endpoints, certificates, proxies, time-outs.
+"""Reads obstore's credential, endpoint, certificate, proxy and timeout settings from the environment.
 
-Without credentials, obstore queries the machine's metadata service. A mistyped variable would then silently use the
-machine's role, so this fallback must be enabled explicitly.
+When no credentials are configured, obstore falls back to the instance metadata service. zetcd makes this fallback
+opt-in, because a typo in a variable name would otherwise cause the machine's role to be used silently.
 """
 
 from __future__ import annotations
@@ -13,7 +13,8 @@ from urllib.parse import urlsplit
 
 from zetcd.errors import InvalidArgument
 
-#: The credential variables for each scheme. Each line is an alternative, and needs all of its variables.
+#: The credential variables for each scheme. Each row is one way to authenticate, and requires all of its variables to
+#: be set.
 CREDENTIALS: Final = {
     "s3": (
         ("AWS_ACCESS_KEY_ID", "AWS_SECRET_ACCESS_KEY"),
@@ -31,7 +32,7 @@ CREDENTIALS: Final = {
         ("AZURE_STORAGE_ACCOUNT_NAME", "AZURE_TENANT_ID", "AZURE_CLIENT_ID", "AZURE_FEDERATED_TOKEN_FILE"),
     ),
 }  # fmt: skip
-#: Variables whose values no message may show.
+#: Environment variables whose values must never appear in a message.
 SECRETS: Final = (
     "AWS_SECRET_ACCESS_KEY", "AWS_SESSION_TOKEN", "AWS_ACCESS_KEY_ID", "GOOGLE_SERVICE_ACCOUNT_KEY",
     "AZURE_STORAGE_ACCOUNT_KEY", "AZURE_STORAGE_SAS_TOKEN", "AZURE_CLIENT_SECRET", "IDENTITY_HEADER",
@@ -43,19 +44,20 @@ _ENDPOINTS: Final = {
     "az": ("AZURE_STORAGE_ENDPOINT", "AZURE_ENDPOINT"),
 }
 _PREFIXES: Final = {"s3": "AWS_", "gs": "GOOGLE_", "az": "AZURE_"}
-#: obstore reads these options from prefixed environment variables, but ignores them once it is given any client option.
+#: obstore normally reads these options from prefixed environment variables, but ignores those variables if any client
+#: option is passed explicitly.
 _CLIENT_OPTIONS: Final = (
     "allow_http", "timeout", "connect_timeout", "read_timeout", "pool_idle_timeout", "http1_only", "http2_only",
     "proxy_url", "proxy_ca_certificate", "proxy_excludes", "user_agent",
 )  # fmt: skip
 _REQUEST_SECONDS: Final = 60
-#: Large transfers get the time that they need at 1 Mbit/s, because obstore does not report the progress of a request.
+#: Timeouts for large transfers assume a rate of 1 Mbit/s, because obstore does not report transfer progress.
 _BYTES_PER_SECOND_MIN: Final = 125_000
 _CA_FILES: Final = ("ZETCD_BACKUP_CA_FILE", "AWS_CA_BUNDLE")
 
 
 def check_credentials(scheme: str, variables: Mapping[str, str], *, may_ask_metadata: bool) -> None:
-    """Verify that obstore will use the credentials that the user intends.
+    """Check that credentials are fully configured, so that obstore does not fall back to unintended ones.
 
     Raises:
         InvalidArgument: the credentials are missing or incomplete.
@@ -66,8 +68,8 @@ def check_credentials(scheme: str, variables: Mapping[str, str], *, may_ask_meta
     if not may_ask_metadata:
         listed = "; or ".join(" and ".join(names) for names in choices)
         raise InvalidArgument(
-            f"{scheme}:// needs credentials in the environment: {listed}. To use the role or identity of this "
-            "machine or pod, add --metadata-credentials"
+            f"{scheme}:// requires credentials in environment variables: {listed}. To use the role or identity "
+            "assigned to this machine or pod, add --metadata-credentials"
         )
     is_half_a_pod_identity = (
         scheme == "s3"
@@ -76,17 +78,17 @@ def check_credentials(scheme: str, variables: Mapping[str, str], *, may_ask_meta
         and "AWS_CONTAINER_CREDENTIALS_RELATIVE_URI" not in variables
     )
     if is_half_a_pod_identity:
-        # obstore would silently use the role of the node.
+        # Without this check, obstore would silently fall back to the node's role.
         raise InvalidArgument(
-            "AWS_CONTAINER_CREDENTIALS_FULL_URI also needs AWS_CONTAINER_AUTHORIZATION_TOKEN_FILE"
+            "AWS_CONTAINER_CREDENTIALS_FULL_URI requires AWS_CONTAINER_AUTHORIZATION_TOKEN_FILE to be set as well"
         )
 
 
 def client_options(scheme: str, variables: Mapping[str, str]) -> dict[str, str | bytes | bool]:
-    """Return obstore's ``client_options``.
+    """Build the ``client_options`` argument for obstore.
 
     Raises:
-        InvalidArgument: an endpoint is no URL, or a file of certificates cannot be read.
+        InvalidArgument: an endpoint is not a valid URL, or a certificate file cannot be read.
     """
     endpoints = [
         _endpoint(each, variables[each]) for each in _ENDPOINTS[scheme] if each in variables
@@ -106,7 +108,10 @@ def client_options(scheme: str, variables: Mapping[str, str]) -> dict[str, str |
 
 
 def longer_timeout(scheme: str, variables: Mapping[str, str], bytes_count: int) -> str:
-    """Return the time limit for the bytes in flight; empty if the usual limit suffices or the user has set one."""
+    """Return an extended timeout for transferring ``bytes_count`` bytes.
+
+    Return "" if the default timeout is sufficient or the user has configured a timeout.
+    """
     seconds = bytes_count // _BYTES_PER_SECOND_MIN
     is_usual = seconds <= _REQUEST_SECONDS or variables.get(f"{_PREFIXES[scheme]}TIMEOUT")
     return "" if is_usual else f"{seconds}s"
@@ -120,7 +125,7 @@ def _endpoint(name: str, url: str) -> str:
         is_url = False
     if not is_url or " " in url:
         shown = url.rpartition("@")[2].partition("?")[0]
-        limit = "a URL with its scheme, such as https://storage.example.com:9000"
+        limit = "a URL that includes a scheme, such as https://storage.example.com:9000"
         raise InvalidArgument(field=name, value=shown, limit=limit)
     return url
 
@@ -130,8 +135,8 @@ def _certificates(name: str, path: str) -> bytes:
         content = Path(path).read_bytes()
     except OSError as error:
         raise InvalidArgument(
-            f"{name} is {path!r}, which cannot be read: {error.strerror}"
+            f"cannot read the file {path!r} specified by {name}: {error.strerror}"
         ) from None
     if b"-----BEGIN CERTIFICATE-----" not in content:
-        raise InvalidArgument(field=name, value=path, limit="a file with PEM certificates")
+        raise InvalidArgument(field=name, value=path, limit="a file containing PEM certificates")
     return content

@@ -1,7 +1,7 @@
-"""Keeps backups as files in a directory, which may be on the disk of another machine.
+"""Stores backups as files in a local or network-mounted directory.
 
-A file gets its final name only once it is completely on disk. Files that a crash left half-written end in
-``.partial``, and are ignored.
+A file is given its final name only after it has been fully written to disk. Incomplete files left behind by a crash
+have the suffix ``.partial`` and are ignored.
 """
 
 from __future__ import annotations
@@ -19,26 +19,26 @@ from zetcd.backup.stores.object_store import StoredObject
 from zetcd.runtime.files.durable import FILE_MODE, OSFileSystem
 
 _PARTIAL_SUFFIX: Final = ".partial"
-#: Bytes written between syncs. A member's log may share the disk, and has to wait for each sync.
+#: Number of bytes to write between syncs. If a member's log is on the same disk, each sync delays its writes.
 _SYNC_BYTES: Final = 4 * 1024 * 1024
-#: A partial file counts as abandoned if it has not been written to for this long.
+#: A partial file is considered abandoned if it has not been modified for this long.
 _LEFT_SECONDS: Final = 86_400.0
 _NEXT_STEPS: Final = {
-    errno.ENOSPC: "free space there, or run zetcd backup prune",
-    errno.EDQUOT: "raise the quota, or run zetcd backup prune",
-    errno.EROFS: "mount it read-write",
-    errno.EACCES: "make the archiver's user the owner of the directory",
+    errno.ENOSPC: "free up disk space, or run zetcd backup prune",
+    errno.EDQUOT: "increase the disk quota, or run zetcd backup prune",
+    errno.EROFS: "remount the file system read-write",
+    errno.EACCES: "change the directory's owner to the user that runs the archiver",
 }
 
 
 class DirectoryStore:
-    """Objects as files below ``root``; implements `ObjectStore`."""
+    """An `ObjectStore` that stores objects as files under ``root``."""
 
     def __init__(self, root: Path) -> None:
-        """Use an existing directory. A missing one usually means that a disk is not mounted."""
+        """Use ``root`` without creating it, since a missing directory usually means that a disk is not mounted."""
         self._root = root
         self._files = OSFileSystem()
-        #: The file system that the directory was last seen on; None if it has not been seen.
+        #: The directory's device number at the last check, or None before the first check.
         self._device: int | None = None
 
     def _require_disk(self, name: str) -> None:
@@ -50,8 +50,8 @@ class DirectoryStore:
             and not (self._root / name.split("/", maxsplit=1)[0]).is_dir()
         ):
             raise OSError(
-                f"{self._root} is on another file system now, which does not have the archive: mount its disk "
-                "again, or restart this process to begin a new archive there"
+                f"{self._root} is now on a different file system that does not contain the archive: remount the "
+                "original disk, or restart this process to start a new archive in that directory"
             )
         self._device = device
 
@@ -61,7 +61,7 @@ class DirectoryStore:
         folder = folder if folder.is_dir() else self._root
         if not os.access(folder, os.W_OK | os.X_OK):
             raise OSError(
-                f"{folder} is not writable for this user: change its owner, or mount it read-write"
+                f"{folder} is not writable by the current user: change its owner, or mount it read-write"
             )
 
     def put(self, name: str, parts: Iterable[bytes]) -> bool:
@@ -92,10 +92,13 @@ class DirectoryStore:
         return is_new
 
     def _give_to_owner(self, path: Path) -> None:
-        """When running as root, give new files to the owner of the cluster's folder, so that it can keep archiving."""
+        """If running as root, change the owner of ``path`` to match the cluster's folder.
+
+        This allows the folder's owner to continue archiving.
+        """
         if os.geteuid() == 0:
             owner = (self._root / path.relative_to(self._root).parts[0]).stat()
-            # Some network file systems have no owners.
+            # Some network file systems do not support file ownership.
             with suppress(OSError):
                 os.lchown(path, owner.st_uid, owner.st_gid)
 
@@ -132,7 +135,7 @@ class DirectoryStore:
             self._files.sync_directory(str(path.parent))
 
     def remove_leftovers(self) -> None:
-        """Remove the partial files that crashes left at least a day ago."""
+        """Remove partial files left behind by crashes, once they are at least a day old."""
         for path in self._root.rglob(f"*{_PARTIAL_SUFFIX}"):
             with suppress(FileNotFoundError):
                 if path.stat().st_mtime < time.time() - _LEFT_SECONDS:
@@ -140,7 +143,7 @@ class DirectoryStore:
 
 
 def _raise(error: OSError) -> None:
-    """Treat a directory that does not exist yet as empty, and raise any other error."""
+    """Re-raise the error unless it is caused by a missing directory, which is treated as empty."""
     if not isinstance(error, FileNotFoundError):
         raise error
 
@@ -161,13 +164,14 @@ def _write(path: Path, parts: Iterable[bytes]) -> None:
 
 
 def _give_name(partial: Path, path: Path) -> bool:
-    """Give a finished file its final name; return False if that name is taken."""
+    """Give a completed file its final name. Return False if that name is already taken."""
     try:
         path.hardlink_to(partial)
     except FileExistsError:
         return False
     except OSError:
-        # The file system has no hard links. A race is harmless, because concurrent writers write identical bytes.
+        # The file system does not support hard links. The race here is harmless, because concurrent writers write
+        # identical bytes.
         if path.exists():
             return False
         partial.rename(path)

@@ -1,4 +1,4 @@
-"""The interface of an object store, which treats objects as opaque bytes."""
+"""Defines the object store interface. Objects are treated as opaque bytes."""
 
 from __future__ import annotations
 
@@ -7,7 +7,7 @@ from typing import NamedTuple, Protocol
 
 
 class StoredObject(NamedTuple):
-    """A completely written object."""
+    """The name and size of a fully written object."""
 
     name: str
     size: int
@@ -16,26 +16,26 @@ class StoredObject(NamedTuple):
 class ObjectStore(Protocol):
     """A store of named objects. Names consist of letters, digits, ``-``, ``.`` and ``/``.
 
-    Every method raises `OSError` if the object store cannot be reached, or refuses. If access is denied, that error is
-    a `PermissionError`.
+    All methods raise `OSError` if the object store is unreachable or rejects the request, and specifically
+    `PermissionError` if access is denied.
     """
 
     def check(self, name: str) -> None:
-        """Verify that the store is writable and keeps what it accepts. This may leave an object called ``name``."""
+        """Verify that the store accepts and retains writes. This may leave behind a test object called ``name``."""
         ...
 
     def put(self, name: str, parts: Iterable[bytes]) -> bool:
         """Store an object durably and atomically. If it already exists, change nothing and return False.
 
-        If ``parts`` raises, no object is created.
+        If iterating over ``parts`` raises an exception, no object is created.
         """
         ...
 
     def read(self, name: str, size: int, offset: int = 0) -> bytes:
-        """Return up to ``size`` bytes from ``offset``; fewer only at the end.
+        """Read ``size`` bytes starting at ``offset``, or fewer if the end of the object is reached.
 
         Raises:
-            FileNotFoundError: there is no such object.
+            FileNotFoundError: the object does not exist.
         """
         ...
 
@@ -43,7 +43,7 @@ class ObjectStore(Protocol):
         """Return the size of an object in bytes.
 
         Raises:
-            FileNotFoundError: there is no such object.
+            FileNotFoundError: the object does not exist.
         """
         ...
 
@@ -52,23 +52,23 @@ class ObjectStore(Protocol):
         ...
 
     def folders(self) -> list[str]:
-        """Return the sorted top-level folders, which are the object names up to their first ``/``."""
+        """Return the top-level folders in sorted order. A folder is the part of a name before the first ``/``."""
         ...
 
     def delete(self, name: str) -> None:
-        """Remove an object, if it is there."""
+        """Delete an object if it exists."""
         ...
 
     def remove_leftovers(self) -> None:
-        """Remove old partial objects that crashes left behind."""
+        """Remove old partial objects left behind by crashes."""
         ...
 
 
 class StoredFile:
-    """A read-only file view of an object. It implements the reading part of `durable.File`."""
+    """A read-only, file-like view of an object. Implements the read methods of `durable.File`."""
 
     def __init__(self, store: ObjectStore, name: str) -> None:
-        """Prepare to read the object called ``name``, without holding anything open."""
+        """Create a view of the object called ``name``. No resources are held open."""
         self._store = store
         self._name = name
         self._size = store.size(name)
@@ -80,4 +80,4 @@ class StoredFile:
         return self._size
 
     def close(self) -> None:
-        """Do nothing: nothing is open."""
+        """Do nothing, since there are no resources to release."""

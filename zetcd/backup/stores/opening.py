@@ -1,4 +1,4 @@
-"""Opens the object store that a URL names."""
+"""Opens an object store given its URL."""
 
 from __future__ import annotations
 
@@ -15,15 +15,15 @@ _CLOUDS: Final = ("s3", "gs", "az")
 
 
 def open_store(url: str, field: str, *, may_ask_metadata: bool = False) -> ObjectStore:
-    """Return the object store at ``url``, which may also be just the path of a directory.
+    """Open the object store at ``url``. A plain directory path is also accepted.
 
     Args:
-        url: such as ``file:///backups/prod`` or ``s3://bucket/prod``.
-        field: the option's name, for error messages.
-        may_ask_metadata: a cloud's metadata service may be asked for credentials.
+        url: the store's location, such as ``file:///backups/prod`` or ``s3://bucket/prod``.
+        field: the option name to use in error messages.
+        may_ask_metadata: whether credentials may be fetched from the cloud provider's metadata service.
 
     Raises:
-        InvalidArgument: there is no such place, or it cannot be used.
+        InvalidArgument: the location does not exist or cannot be used.
     """
     path = Path(url)
     if "://" in url or url.startswith("file:"):
@@ -40,13 +40,13 @@ def open_store(url: str, field: str, *, may_ask_metadata: bool = False) -> Objec
         path = Path(unquote(parts.path))
     if not path.is_dir():
         raise InvalidArgument(
-            f"{field} is {url!r}, and there is no directory {path}: mount its disk, or create the directory"
+            f"{field} is {url!r}, but the directory {path} does not exist: mount the disk or create the directory"
         )
     return DirectoryStore(path)
 
 
 def destination_of(url: str) -> str:
-    """Return the canonical form of a URL that `open_store` has accepted."""
+    """Return the canonical form of a URL that has already been validated by `open_store`."""
     parts = urlsplit(url)
     if parts.scheme in _CLOUDS and "://" in url:
         return url.rstrip("/")
@@ -57,10 +57,10 @@ def destination_of(url: str) -> str:
 def _cloud(url: str, field: str, *, may_ask_metadata: bool) -> ObjectStore:
     parts = urlsplit(url)
     if "@" in parts.netloc or not parts.netloc or parts.query or parts.fragment:
-        # Do not show the value, because it may contain a password.
+        # Keep the URL out of the error message, because it may contain a password.
         raise InvalidArgument(
-            f"{field} must be a bucket and a folder, such as {parts.scheme}://bucket/prod; credentials belong in the "
-            "environment"
+            f"{field} must specify only a bucket and a folder, such as {parts.scheme}://bucket/prod; pass "
+            "credentials in environment variables"
         )
     try:
         from zetcd.backup.stores.cloud import CloudStore  # noqa: PLC0415 - obstore is optional
@@ -68,6 +68,6 @@ def _cloud(url: str, field: str, *, may_ask_metadata: bool) -> ObjectStore:
         if error.name != "obstore":
             raise
         raise InvalidArgument(
-            f"{parts.scheme}:// needs the package obstore: pip install 'zetcd[backup]'"
+            f"{parts.scheme}:// requires the obstore package: pip install 'zetcd[backup]'"
         ) from None
     return CloudStore(url, may_ask_metadata=may_ask_metadata)

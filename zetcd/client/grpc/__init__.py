@@ -1,17 +1,16 @@
-"""The etcd API as the client speaks it: gRPC over HTTP/2, with or without TLS.
+"""The client side of the etcd API, using gRPC over HTTP/2 with optional TLS.
 
 How it works
-    `GrpcTransport` takes the place of the ZeroMQ socket. It is given the frames of the native protocol and
-    returns such frames, so deadlines, retries, fail-over and watches are those of `zetcd.client.session`
-    whatever a member speaks.
+    `GrpcTransport` replaces the ZeroMQ socket. It accepts and returns native protocol frames, so `zetcd.client.session`
+    handles deadlines, retries, failover and watches regardless of which protocol a member uses.
 
         ClientSession
             │ frames ▲
-        Translation        frames ↔ calls of the etcd API
+        Translation        frames ↔ etcd API calls
             │ calls  ▲
-        Connection         calls ↔ bytes of HTTP/2
+        Connection         calls ↔ HTTP/2 bytes
             │ bytes ▲
-        Carrier            name look-up, TCP and TLS, in a thread
+        Carrier            DNS, TCP and TLS, in a thread
 
 Worked example
     >>> from zetcd.client import Client

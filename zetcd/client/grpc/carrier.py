@@ -1,7 +1,7 @@
-"""Carries bytes between client and server in a thread, which handles DNS, TCP and TLS.
+"""Relays bytes between the client and the server, using a thread that handles DNS, TCP and TLS.
 
-A name server may never answer, and a TLS handshake is slow. Neither may block the client, whose deadlines keep
-running. So a thread does this work, and relays the bytes through a socket pair.
+DNS lookups can hang, and TLS handshakes are slow. The client cannot block on either, because it has deadlines to
+enforce. A separate thread therefore manages the connection and relays data through a socket pair.
 """
 
 from __future__ import annotations
@@ -18,41 +18,43 @@ from zetcd.client.ports import advice
 from zetcd.client.web import WebAddress
 
 _READ_BYTES: Final = 256 * 1024
-#: The maximum number of bytes to buffer for a client that is not reading. Beyond that, the server must wait.
+#: The maximum number of bytes to buffer while the client is not reading. Above this limit, backpressure is applied to
+#: the server.
 _WAITING_BYTES_MAX: Final = 4 * 1024 * 1024
-#: Outgoing data needs no limit here. The server's windows bound it, and sending must never block the client.
+#: The outgoing buffer has no limit of its own. It is already bounded by the server's flow-control windows, and sending
+#: must never block the client.
 _UNLIMITED: Final = 2**62
-#: The offset of the type in an HTTP/2 frame. It is used to check that the server's first frame is SETTINGS.
+#: The offset of the type field in an HTTP/2 frame header, used to check that the server's first frame is SETTINGS.
 _KIND_OFFSET: Final = 3
 
 
 class Carrier:
-    """One connection; `socket` is the client's end of it."""
+    """A server connection managed by a relay thread. The client reads and writes through `socket`."""
 
     def __init__(
         self, address: WebAddress, tls: ssl.SSLContext | None, seconds: float, server_name: str
     ) -> None:
-        """Begin to connect.
+        """Start connecting in the background.
 
         Args:
             address: the server's address.
             tls: the TLS context, or None for an unencrypted connection.
-            seconds: the timeout for connecting, and again for the handshake.
-            server_name: the name that the server's certificate must have; the host if empty.
+            seconds: the timeout, applied separately to connecting and to the TLS handshake.
+            server_name: the name to verify in the server's certificate. Defaults to the host name if empty.
         """
         self.socket, self._other = socket.socketpair()
         self._address = address
         self._tls = tls
         self._seconds = seconds
         self._server_name = server_name or address.host
-        #: Why the connection failed or ended. It is valid once `socket` has reached end of file.
+        #: The reason the connection failed or was closed. Only valid once `socket` has reached EOF.
         self.reason = "the connection was lost"
-        #: Whether another attempt would fail in the same way.
+        #: Whether the failure is permanent, meaning that a retry would fail in the same way.
         self.is_hopeless = False
         threading.Thread(target=self._run, name="zetcd-carrier", daemon=True).start()
 
     def close(self) -> None:
-        """Close the connection, which also ends the thread."""
+        """Close the connection, causing the relay thread to exit."""
         _end(self.socket)
 
     def _run(self) -> None:
@@ -70,13 +72,15 @@ class Carrier:
                         if self._tls
                         else ""
                     )
-                    self._explain(f"it closed the connection without an answer{hint}")
+                    self._explain(f"the server closed the connection without responding{hint}")
             except ssl.SSLCertVerificationError as error:
-                self._give_up(f"its certificate is refused: {error.verify_message}")
+                self._give_up(
+                    f"the server's certificate failed verification: {error.verify_message}"
+                )
             except ssl.SSLError as error:
                 self._on_tls_error(error)
             except TimeoutError:
-                self.reason = f"no answer within {self._seconds:g} s"
+                self.reason = f"no response within {self._seconds:g} s"
             except OSError as error:
                 self.reason = (error.strerror or str(error)).lower()
 
@@ -85,7 +89,7 @@ class Carrier:
         self.is_hopeless = True
 
     def _explain(self, reason: str) -> None:
-        """Find out which other service listens at the address."""
+        """Diagnose a failure by checking whether a different kind of service is listening on the address."""
         address = self._address
         told = advice(address.scheme, address.host, address.port)
         if told:
@@ -96,12 +100,12 @@ class Carrier:
     def _on_tls_error(self, error: ssl.SSLError) -> None:
         reason = (error.reason or str(error)).replace("_", " ").lower()
         if "alert" in reason:
-            what = " (give --cert and --key)" if "certificate" in reason else ""
+            what = " (specify --cert and --key)" if "certificate" in reason else ""
             if "expired" in reason:
-                what = " (renew the client's certificate, then restart the client)"
-            self._give_up(f"it refuses the TLS connection: {reason}{what}")
+                what = " (renew the client certificate, then restart the client)"
+            self._give_up(f"the server rejected the TLS connection: {reason}{what}")
         else:
-            self._explain(f"no TLS connection: {reason}")
+            self._explain(f"the TLS connection failed: {reason}")
 
     def _connected(self) -> socket.socket:
         plain = socket.create_connection((self._address.host, self._address.port), self._seconds)
@@ -115,7 +119,10 @@ class Carrier:
             raise
 
     def _carry(self, server: socket.socket) -> bool:
-        """Relay bytes both ways until one side closes. Return False if the server does not speak HTTP/2."""
+        """Relay data in both directions until either side closes the connection.
+
+        Return False if the server does not speak HTTP/2.
+        """
         server.setblocking(False)
         self._other.setblocking(False)
         outgoing, incoming = bytearray(), bytearray()
@@ -139,7 +146,7 @@ class Carrier:
 
 
 def _end(connection: socket.socket) -> None:
-    """Close a socket so that its peer notices, even if a forked child still has a copy of it."""
+    """Shut down and close a socket, so that the peer sees EOF even if a forked child still has it open."""
     with connection, contextlib.suppress(OSError):
         connection.shutdown(socket.SHUT_RDWR)
 
@@ -159,7 +166,7 @@ def _wait(
 
 
 def _read(source: socket.socket, target: bytearray, bytes_max: int) -> bool:
-    """Read the available bytes until ``target`` is full. Return False if the other side has closed."""
+    """Read available data into ``target``, stopping if it fills up. Return False at EOF."""
     while len(target) < bytes_max:
         try:
             data = source.recv(_READ_BYTES)
@@ -172,7 +179,7 @@ def _read(source: socket.socket, target: bytearray, bytes_max: int) -> bool:
 
 
 def _write(target: socket.socket, data: bytearray) -> None:
-    """Write as much as the socket accepts."""
+    """Write as much data as possible without blocking."""
     while data:
         try:
             count = target.send(data)

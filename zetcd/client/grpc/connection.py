@@ -1,12 +1,12 @@
-"""The client's side of one gRPC connection, which encodes calls and decodes their responses.
+"""The client side of a gRPC connection. Encodes calls and decodes their responses.
 
 This module does no I/O; the owner of the socket sends and receives the bytes. It follows RFC 9113 and "gRPC over
 HTTP2".
 
 Invariants
-    - `Ended` is the last event of a call, and its stream is then forgotten.
-    - The server may always send the rest of a message that has begun. Flow control holds back further messages
-      once a slow reader has left `UNREAD_BYTES_MAX` of a call unread.
+    - `Ended` is always the last event for a call, after which its stream is discarded.
+    - The server is always allowed to finish a message that it has started sending. Flow control blocks further messages
+      once a call has accumulated `UNREAD_BYTES_MAX` bytes of unread data.
 """
 
 from __future__ import annotations
@@ -52,13 +52,13 @@ from zetcd.api.http2.hpack import HeaderDecoder, pack_field
 from zetcd.api.http2.message import PREFIX, PREFIX_BYTES, BadMessage, take_message
 from zetcd.errors import Code
 
-#: The flow-control window of one call.
+#: The flow-control window size for each call.
 _CALL_WINDOW_BYTES: Final = 4 * 1024 * 1024
-#: The flow-control window of the whole connection.
+#: The flow-control window size for the entire connection.
 _CONNECTION_WINDOW_BYTES: Final = 64 * 1024 * 1024
-#: A call's flow-control window stays closed once its complete, unread messages reach this size.
+#: Once a call has this many bytes of complete but unread messages, its flow-control window is no longer replenished.
 UNREAD_BYTES_MAX: Final = 8 * 1024 * 1024
-#: The maximum message size, which is the same as etcdctl's.
+#: The maximum message size. This matches etcdctl's limit.
 _MESSAGE_BYTES_MAX: Final = 2**31 - 1
 _PING_PAYLOAD: Final = b"zetcdctl"
 #: Maps RST_STREAM error codes to gRPC status codes ("gRPC over HTTP2", HTTP2 errors).
@@ -71,14 +71,14 @@ _CODES_OF_RESETS: Final = {
 
 
 class Received(NamedTuple):
-    """A message that the server has sent on a call."""
+    """A message received from the server as part of a call."""
 
     stream_id: int
     message: bytes
 
 
 class Ended(NamedTuple):
-    """The end of a call."""
+    """Signals that a call has finished."""
 
     stream_id: int
     status: GrpcStatus
@@ -87,11 +87,11 @@ class Ended(NamedTuple):
 
 
 class Pong(NamedTuple):
-    """The answer to a ping."""
+    """The server's response to a ping."""
 
 
 class Leaving(NamedTuple):
-    """The server takes no more calls on this connection."""
+    """Signals that the server is no longer accepting new calls on this connection."""
 
     reason: str
 
@@ -100,7 +100,7 @@ Event = Received | Ended | Pong | Leaving
 
 
 class _Stream:
-    """The HTTP/2 stream of one call."""
+    """The HTTP/2 stream state for a single call."""
 
     __slots__ = (
         "assembly",
@@ -116,9 +116,9 @@ class _Stream:
         self.assembly = bytearray()
         #: The header fields received from the server so far.
         self.fields: dict[bytes, bytes] = {}
-        #: The outgoing bytes that flow control is holding back.
+        #: Outgoing bytes that are blocked by flow control.
         self.pending = bytearray()
-        #: Whether the client's side of the stream ends after ``pending``.
+        #: Whether to close the client side of the stream once ``pending`` has been sent.
         self.is_ended = False
         self.send_window = send_window
         self.receive_window = _CALL_WINDOW_BYTES
@@ -135,9 +135,9 @@ class Connection:
             SETTINGS_INITIAL_WINDOW_SIZE: _CALL_WINDOW_BYTES,
         }
         more = _CONNECTION_WINDOW_BYTES - WINDOW_BYTES_DEFAULT
-        #: The bytes to send. The caller clears them when it sends them.
+        #: Bytes waiting to be sent. The caller is responsible for sending and clearing this buffer.
         self.output = bytearray(PREFACE + pack_settings(settings) + pack_window_update(0, more))
-        # The headers that all calls share. Pseudo-headers come first (RFC 9113 §8.3), and each call adds its path.
+        # Headers common to all calls. Pseudo-headers must come first (RFC 9113 §8.3), and each call adds its own path.
         self._head = (
             pack_field(b":method", b"POST")
             + pack_field(b":scheme", scheme.encode())
@@ -150,7 +150,7 @@ class Connection:
         )
         self._decoder = HeaderDecoder()
         self._input = bytearray()
-        #: A header block that continues in the next frame: its stream, flags and bytes.
+        #: The stream id, flags and data of an incomplete header block that continues in the next frame.
         self._block: tuple[int, int, bytes] | None = None
         self._streams: dict[int, _Stream] = {}
         self._last_id = -1
@@ -166,12 +166,12 @@ class Connection:
     def call(
         self, path: str, message: bytes, metadata: Mapping[str, str], *, ends: bool = True
     ) -> int:
-        """Begin a call with its first message; returns its stream.
+        """Start a call, send its first message, and return its stream id.
 
         Args:
-            path: ``/package.Service/Method``.
+            path: the gRPC method path, in the form ``/package.Service/Method``.
             message: the encoded protobuf message.
-            metadata: names in lower case.
+            metadata: the request metadata, with lowercase keys.
             ends: whether this is the client's last message.
         """
         self._last_id += 2
@@ -188,7 +188,7 @@ class Connection:
         return stream_id
 
     def send(self, stream_id: int, message: bytes, *, ends: bool = False) -> None:
-        """Send a further message, unless the call has ended."""
+        """Send another message on a call. Do nothing if the call has already finished."""
         stream = self._streams.get(stream_id)
         if stream is not None:
             stream.pending += PREFIX.pack(0, len(message)) + message
@@ -196,12 +196,12 @@ class Connection:
             self._flush(stream_id, stream)
 
     def cancel(self, stream_id: int) -> None:
-        """Forget a call."""
+        """Cancel a call and discard its stream."""
         if self._streams.pop(stream_id, None) is not None:
             self.output += pack_rst_stream(stream_id, ErrorCode.CANCEL)
 
     def consumed(self, stream_id: int, size: int) -> None:
-        """Record that the caller has read ``size`` bytes of messages."""
+        """Record that the caller has consumed ``size`` bytes of message data."""
         stream = self._streams.get(stream_id)
         if stream is not None:
             stream.unread -= size
@@ -217,7 +217,7 @@ class Connection:
         return bool(self._streams)
 
     def _flush(self, stream_id: int, stream: _Stream) -> None:
-        """Send as much of a call's data as the stream's and the connection's flow-control windows allow."""
+        """Send as much of a call's pending data as stream and connection flow control allow."""
         while stream.pending:
             size = min(
                 len(stream.pending), self._send_window, stream.send_window, FRAME_PAYLOAD_BYTES_MAX
@@ -231,13 +231,13 @@ class Connection:
             flags = END_STREAM if stream.is_ended and not stream.pending else 0
             self.output += pack_frame(DATA, flags, stream_id, payload)
 
-    # --- what the server says -----------------------------------------------------------------------
+    # --- input from the server ----------------------------------------------------------------------
 
     def receive(self, data: bytes) -> list[Event]:
-        """Consume received bytes, and return the resulting events.
+        """Process data received from the server, and return the resulting events.
 
         Raises:
-            ConnectionFault: the bytes are not valid HTTP/2, so the connection must be closed.
+            ConnectionFault: the data is not valid HTTP/2. The caller must close the connection.
         """
         self._input += data
         position = 0
@@ -245,7 +245,9 @@ class Connection:
             length_and_kind, flags, stream_id = FRAME_HEADER.unpack_from(self._input, position)
             length, kind = length_and_kind >> 8, length_and_kind & 0xFF
             if length > FRAME_PAYLOAD_BYTES_MAX:
-                raise ConnectionFault(ErrorCode.FRAME_SIZE_ERROR, "a frame larger than agreed")
+                raise ConnectionFault(
+                    ErrorCode.FRAME_SIZE_ERROR, "frame exceeds the maximum frame size"
+                )
             start = position + FRAME_HEADER_BYTES
             if len(self._input) < start + length:
                 break
@@ -275,7 +277,7 @@ class Connection:
                 stream_id,
                 GrpcStatus(
                     _CODES_OF_RESETS.get(code or ErrorCode.NO_ERROR, Code.INTERNAL),
-                    f"the server ended the call: {code.name if code is not None else number}",
+                    f"the server aborted the call: {code.name if code is not None else number}",
                 ),
                 is_untouched=code is ErrorCode.REFUSED_STREAM,
             )
@@ -285,7 +287,9 @@ class Connection:
             else:
                 self.output += pack_ping(payload, is_ack=True)
         elif kind == GOAWAY:
-            reason = payload[8:].decode("utf-8", "replace") or "it accepts no more calls"
+            reason = (
+                payload[8:].decode("utf-8", "replace") or "the server is no longer accepting calls"
+            )
             self._leave(unpack_number(payload) & LOW_31_BITS, reason)
 
     def _data(self, flags: int, stream_id: int, payload: bytes) -> None:
@@ -296,7 +300,7 @@ class Connection:
             self._receive_window = _CONNECTION_WINDOW_BYTES
         stream = self._streams.get(stream_id)
         if stream is None:
-            return  # Cancelled meanwhile.
+            return  # The call has already been canceled.
         stream.receive_window -= size
         stream.assembly += _without_padding(flags, payload)
         try:
@@ -367,11 +371,11 @@ class Connection:
 
 
 def _more_window(stream: _Stream) -> int:
-    """Return the number of bytes by which the server's window can grow."""
+    """Return the number of bytes to add to the stream's receive window."""
     if stream.unread < UNREAD_BYTES_MAX:
         more = _CALL_WINDOW_BYTES - stream.receive_window
         return more if more > _CALL_WINDOW_BYTES // 2 else 0
-    # Too much data is unread, so allow only the rest of the current message.
+    # There is too much unread data, so only open the window enough to finish the current message.
     size = len(stream.assembly)
     if not size:
         return 0
@@ -383,7 +387,7 @@ def _without_padding(flags: int, payload: bytes) -> bytes:
     if not flags & PADDED:
         return payload
     if not payload or payload[0] >= len(payload):
-        raise ConnectionFault(ErrorCode.PROTOCOL_ERROR, "more padding than payload")
+        raise ConnectionFault(ErrorCode.PROTOCOL_ERROR, "padding is longer than the frame payload")
     return payload[1 : len(payload) - payload[0]]
 
 
@@ -392,7 +396,9 @@ def _status_of(fields: Mapping[bytes, bytes]) -> GrpcStatus:
     code = fields.get(b"grpc-status", b"")
     if not code.isdigit():
         http = fields.get(b":status", b"").decode("latin-1")
-        return GrpcStatus(Code.UNIMPLEMENTED, f"no gRPC: HTTP status {http or 'missing'}")
+        return GrpcStatus(
+            Code.UNIMPLEMENTED, f"not a gRPC response: HTTP status {http or 'missing'}"
+        )
     number = int(code)
     message = unquote(fields.get(b"grpc-message", b"").decode("latin-1"))
     hint = unquote(fields.get(b"zetcd-hint", b"").decode("latin-1"))

@@ -1,20 +1,23 @@
-"""Translates between frames of the native protocol and calls of the etcd API.
+"""Translates between native protocol frames and etcd API calls.
 
-The session core (`zetcd.client.session`) speaks the native protocol only, and handles deadlines, retries, fail-over and
-the positions of watches. So each of its frames becomes a call of the etcd API here, and each response becomes a frame.
+The session core (`zetcd.client.session`) handles deadlines, retries, failover and watch positions, but only supports
+the native protocol. This module converts each frame from the session into an etcd API call, and converts each response
+back into a frame.
 
-    HELLO               Authenticate, if there is a user without a token → RES of request 0, which has the token;
+    HELLO               Authenticate, if a user is set but has no token → RES for request 0, containing the token;
                         then Status, which identifies the member → WELCOME
-    REQ                 the method of `methods.METHODS` → RES or ERR
-    REQ of a snapshot   the next messages of one Maintenance.Snapshot → RES
+    REQ                 the matching method in `METHODS` → RES or ERR
+    REQ (snapshot)      the next messages from a Maintenance.Snapshot stream → RES
     WATCH               a Watch call for each stream
     PING                an HTTP/2 ping; answered locally if no call is active, as etcd rejects idle pings
 
 Invariants
-    - Each REQ gets one RES or ERR, unless it was cancelled or the session ends.
-    - After the server's GOAWAY no request is sent, and the session ends once every mutation has its answer.
-    - The header revision of a watch response never runs ahead of the delivered events. etcd reports the store's
-      revision there even if earlier events are still to come, so a resuming client would skip them.
+    - Each REQ receives exactly one RES or ERR, unless it is canceled or the session is closed.
+    - No requests are sent after a GOAWAY from the server, and the session is closed once every pending mutation has
+      received a response.
+    - The revision in a watch response header is never ahead of the events delivered so far. etcd sets that field to the
+      store's current revision even when earlier events are still pending, which would cause a resuming client to skip
+      them.
 """
 
 from __future__ import annotations
@@ -90,34 +93,34 @@ _decode_watch: Final = cast(
 _decode_credit: Final = decoder_of(WatchCredit).decode
 _decode_hello: Final = decoder_of(ClientHello).decode
 
-#: The client's own limit on concurrent requests, which applies if the server allows more.
+#: The client-side limit on concurrent requests, used when the server's limit is higher.
 _REQUESTS_INFLIGHT_MAX: Final = 1_000
-#: etcd ends connections that are pinged more often than every 5 s; its own clients wait 10 s.
+#: etcd closes connections that send pings less than 5 s apart. Its own clients use a 10 s interval.
 _PING_INTERVAL_MS: Final = 10_000
 _DEAD_AFTER_MS: Final = 16_000
-#: The client leaves it to the server to enforce its limit on request size.
+#: Effectively unlimited, because the request size limit is enforced by the server.
 _REQUEST_BYTES_MAX: Final = 2**31 - 1
 _TXN_OPS_MAX: Final = 2**31 - 1
-#: Messages are added to a snapshot part until it reaches this size.
+#: Snapshot messages are combined into chunks of about this size.
 _SNAPSHOT_PART_BYTES: Final = 1024 * 1024
 _DIGEST_BYTES: Final = 32
-#: The status codes after which a watch can resume, later or on another member.
+#: Status codes that indicate a transient failure, after which a watch can be resumed later or on another member.
 _PASSING: Final = (Code.UNAVAILABLE, Code.INTERNAL, Code.OK, Code.CANCELED)
-#: The protobuf field numbers of WatchRequest.
+#: Protobuf field numbers in WatchRequest.
 _CREATE, _PROGRESS = 1, 3
-#: The protobuf field numbers of AuthenticateRequest.
+#: Protobuf field numbers in AuthenticateRequest.
 _NAME, _PASSWORD = 1, 2
 WATCH: Final = "/etcdserverpb.Watch/Watch"
 SNAPSHOT: Final = "/etcdserverpb.Maintenance/Snapshot"
 AUTHENTICATE: Final = CALLS[AuthenticateRequest].grpc_path
 STATUS: Final = CALLS[StatusRequest].grpc_path
 
-#: The gRPC method and the response type of each unary request.
+#: Maps each unary request type to its gRPC method and response type.
 METHODS: Final = {
     kind: (row.grpc_path, row.response) for kind, row in CALLS.items() if row.grpc_path
 }
 
-#: If an unrecognized error has one of these codes, the call may have been executed.
+#: Status codes for which an unrecognized error is treated as ambiguous, meaning that the call may have been executed.
 _AMBIGUOUS: Final = frozenset(
     {
         Code.CANCELED,
@@ -131,10 +134,10 @@ _AMBIGUOUS: Final = frozenset(
 
 
 def error_body(status: GrpcStatus, *, is_untouched: bool = False) -> ErrorBody:
-    """Convert an etcd API error to the native protocol's form.
+    """Convert an etcd API error to a native protocol error.
 
-    etcd's errors are recognized by their texts. zetcd's own errors append a detail to the text, and older releases also
-    append one to ``not capable``.
+    etcd errors are identified by their message text. zetcd-specific errors have details appended to the message, and
+    older releases also append details to ``not capable``.
     """
     text, detail = status.message, status.hint
     known = BY_TEXT.get(text)
@@ -147,7 +150,7 @@ def error_body(status: GrpcStatus, *, is_untouched: bool = False) -> ErrorBody:
     if is_untouched:
         retry = RetryClass.SAFE
     elif known is WaitedForLeader:
-        # A server returns this text for any call that times out, even for a write that it later executes.
+        # The server returns this message for any call that times out, including a write that it later executes.
         retry = RetryClass.AMBIGUOUS
     elif known is not None:
         retry = known.retry
@@ -158,7 +161,7 @@ def error_body(status: GrpcStatus, *, is_untouched: bool = False) -> ErrorBody:
 
 
 class _SnapshotMessage(Message, frozen=True):
-    """etcd's SnapshotResponse."""
+    """The SnapshotResponse message from the etcd API."""
 
     header: ResponseHeader
     remaining_bytes: int
@@ -166,7 +169,8 @@ class _SnapshotMessage(Message, frozen=True):
     version: str = ""
 
 
-#: The errors that an unauthenticated client gets. If its certificate names no user, it gets "permission denied".
+#: Errors returned to an unauthenticated client. "permission denied" is returned when the client certificate does not
+#: identify a user.
 _NO_USER: Final = tuple(
     each.number for each in (UserEmpty, InvalidAuthToken, AuthOldRevision, PermissionDenied)
 )
@@ -174,7 +178,7 @@ _NO_USER: Final = tuple(
 
 @dataclass(slots=True)
 class _Request:
-    """A call with one response."""
+    """The state of a unary call."""
 
     request_id: int
     kind: type[Message]
@@ -184,7 +188,7 @@ class _Request:
 
 @dataclass(slots=True)
 class _Greeting:
-    """A call that is part of opening the session."""
+    """A call made during the session handshake."""
 
     path: str
     response: bytes = b""
@@ -192,52 +196,52 @@ class _Greeting:
 
 @dataclass(slots=True)
 class _Watch:
-    """The Watch call of one stream."""
+    """The state of the gRPC Watch call that backs a watch stream."""
 
     stream_id: int
     #: Whether the watch should fail if the member has no leader.
     needs_leader: bool = False
     sequence: int = 0
-    #: Sizes of the messages that were not read yet.
+    #: The sizes of the messages that have not been read yet.
     unread: deque[int] = field(default_factory=deque)
 
 
 @dataclass(slots=True)
 class _Snapshot:
-    """A snapshot that is read part by part."""
+    """The state of a snapshot that is being downloaded in chunks."""
 
-    #: The received messages, each with its encoded size.
+    #: The messages received so far, paired with their encoded sizes.
     messages: deque[tuple[int, _SnapshotMessage]] = field(default_factory=deque)
     total_bytes: int = 0
-    #: The id of the request that waits for a part, or 0 if there is none.
+    #: The id of the request that is waiting for the next chunk, or 0 if there is none.
     request_id: int = 0
-    #: How the call ended.
+    #: The call's final status, or None while it is in progress.
     status: GrpcStatus | None = None
 
 
 class Translation:
-    """One connection to the etcd API, for one session."""
+    """Adapts an etcd API connection for use by a single native protocol session."""
 
     def __init__(self, connection: Connection, *, user: str = "", password: str = "") -> None:
         self._connection = connection
-        #: The user to log in as while the session opens. The session handles later logins itself.
+        #: The user to log in as during the session handshake. Subsequent logins are handled by the session.
         self._user = user
         self._password = password
         self._has_password = bool(user)
         self._metadata: dict[str, str] = {}
-        #: The active calls, by HTTP/2 stream id.
+        #: The active calls, keyed by HTTP/2 stream id.
         self._calls: dict[int, _Request | _Greeting | _Watch | _Snapshot] = {}
         #: Maps each request id and watch stream id to its gRPC call.
         self._of_frames: dict[int, int] = {}
         self._snapshots: dict[int, _Snapshot] = {}
         self._frames: list[bytes] = []
-        #: Why the session is ending. Once it is set, no request is sent.
+        #: The reason the session is closing. Once this is set, no more requests are sent.
         self._farewell = ""
-        #: No request with this id or a higher one has been sent. A session's request ids always increase.
+        #: Requests with this id or higher have not been sent. Request ids always increase within a session.
         self._first_unread_id = 1
         self._has_left = False
 
-    # --- frames of the session ----------------------------------------------------------------------
+    # --- frames from the session --------------------------------------------------------------------
 
     def send(self, frames: Iterable[bytes]) -> None:
         """Translate the session's frames into gRPC calls."""
@@ -261,7 +265,10 @@ class Translation:
         self._leave_when_settled()
 
     def _hello(self, token: str) -> None:
-        """Reuse the token of an earlier connection, because logging in is expensive for the server."""
+        """Start the session handshake.
+
+        Reuse the token from an earlier connection if there is one, because logging in is expensive for the server.
+        """
         if token:
             self._metadata = {"token": token}
         if self._user and not token:
@@ -286,11 +293,10 @@ class Translation:
             return
         method = METHODS.get(type(request))
         if method is None:
-            # etcd has no put with a TTL. A grant followed by a put is not equivalent, because the two are not atomic.
-            what = (
-                "a put with a time to live" if isinstance(request, PutTTLRequest) else "this call"
-            )
-            detail = f"{what} needs zetcd's native protocol: a tcp:// endpoint"
+            # etcd does not support a put with a TTL. Emulating it with a lease grant followed by a put would not be
+            # atomic.
+            what = "a put with a TTL" if isinstance(request, PutTTLRequest) else "this call"
+            detail = f"{what} requires zetcd's native protocol: use a tcp:// endpoint"
             error = NotCapable
             self._refuse(
                 header.request_id,
@@ -308,7 +314,8 @@ class Translation:
     def _watch(self, request: WatchRequest) -> None:
         if isinstance(request, WatchCreateRequest):
             message = bytes_field(_CREATE, encode(request))
-            # This makes etcd end the call if it has no leader, so that the session can move to another member.
+            # Ask etcd to cancel the call if the member has no leader, so that the session can fail over to another
+            # member.
             metadata = {**self._metadata, "hasleader": "true"}
             call = self._connection.call(WATCH, message, metadata, ends=False)
             self._calls[call] = _Watch(request.stream_id, request.need_leader)
@@ -320,7 +327,7 @@ class Translation:
             self._forget(request.stream_id)
 
     def _credit(self, credit: WatchCredit) -> None:
-        """Let etcd send more, now that messages were read."""
+        """Mark watch messages as consumed, so that flow control allows etcd to send more."""
         stream_id = self._of_frames.get(credit.stream_id, 0)
         watch = self._calls.get(stream_id)
         if isinstance(watch, _Watch):
@@ -333,7 +340,7 @@ class Translation:
         self._calls.pop(stream_id, None)
         self._connection.cancel(stream_id)
 
-    # --- what the server says -------------------------------------------------------------------------
+    # --- input from the server ------------------------------------------------------------------------
 
     def receive(self, data: bytes) -> list[bytes]:
         """Translate bytes from the server into frames for the session.
@@ -345,18 +352,18 @@ class Translation:
             try:
                 self._on_event(event)
             except ValueError as error:
-                self._leave(f"the server's answer is not protobuf: {error}")
+                self._leave(f"the server's response is not valid protobuf: {error}")
         self._leave_when_settled()
         return self.take_frames()
 
     @property
     def is_logging_in(self) -> bool:
-        """Whether the session cannot begin before a log-in is answered."""
+        """Whether the session handshake is waiting for a login response."""
         return next(iter(self._calls.values()), None) == _Greeting(AUTHENTICATE)
 
     @property
     def has_frames(self) -> bool:
-        """Whether `take_frames` has something to return."""
+        """Whether any frames are available from `take_frames`."""
         return bool(self._frames)
 
     def take_frames(self) -> list[bytes]:
@@ -401,7 +408,7 @@ class Translation:
             if not is_passing or (call.needs_leader and event.status.message == NoLeader.text):
                 self._refuse(call.stream_id, error_body(event.status))
             elif not self._farewell:
-                self._leave(event.status.message or "the server ended a watch")
+                self._leave(event.status.message or "the server closed a watch stream")
 
     def _on_greeting(self, call: _Greeting, event: Ended) -> None:
         if event.status.code is not Code.OK:
@@ -419,21 +426,23 @@ class Translation:
         elif self._user and error.number in (InvalidAuthToken.number, AuthOldRevision.number):
             self._authenticate()
         elif call.path == STATUS and not self._has_password and error.number in _NO_USER:
-            # Open the session anyway, because the client may log in later. Until then, each call reports its own error.
+            # Open the session anyway, because the client may log in later. Until it does, errors are reported on
+            # individual calls.
             self._welcome(b"")
         else:
-            # The session decides from the error whether this endpoint is worth retrying.
+            # Pass the error to the session, which decides whether to retry this endpoint.
             self._refuse(0, error)
 
     def _welcome(self, response: bytes) -> None:
-        """Open the session, using the member's status response."""
+        """Open the session with a WELCOME frame built from the member's status response."""
         status = decode(StatusResponse, response)
         header = dict(read_fields(response)).get(1, b"")
         assert isinstance(header, bytes)
         ids = dict(read_fields(header))
         welcome = Welcome(
             minor=0,
-            # Advertise the limit features, so that such requests reach `_request`, which explains its refusal.
+            # Advertise the limit-related features, so that requests that use them reach `_request` and are rejected
+            # with a helpful error.
             features=(NEED_LEADER, WRITE_RATE, BUDGETS),
             cluster_id=cast(int, ids.get(1, 0)),
             member_id=cast(int, ids.get(2, 0)),
@@ -468,13 +477,13 @@ class Translation:
         self._frames.append(pack_frame(FrameType.ERR, request_id, pack_body(error)))
 
     def _leave_when_settled(self) -> None:
-        """After the server's GOAWAY, end the session as soon as no write is waiting for its response."""
+        """If the server has sent GOAWAY, close the session once no writes are awaiting a response."""
         calls = self._calls.values()
         if self._farewell and all(each.is_repeatable for each in calls if type(each) is _Request):
             self._leave(self._farewell)
 
     def _leave(self, reason: str) -> None:
-        """End the session, so that the client reconnects to this endpoint or another one."""
+        """Close the session, causing the client to reconnect to the same or a different endpoint."""
         if not self._has_left:
             self._has_left, self._farewell = True, reason
             goaway = GoAway(reason, first_unread_id=self._first_unread_id)
@@ -483,7 +492,7 @@ class Translation:
     # --- snapshots --------------------------------------------------------------------------------------
 
     def _read_snapshot(self, request_id: int, request: SnapshotReadRequest) -> None:
-        """Answer with the next part, as soon as there is one."""
+        """Respond to a snapshot read request as soon as the next chunk is available."""
         stream_id = request.id
         if not stream_id:
             stream_id = self._connection.call(SNAPSHOT, b"", self._metadata)
@@ -491,7 +500,7 @@ class Translation:
         snapshot = self._snapshots.get(stream_id)
         if snapshot is None:
             error = SnapshotUnavailable
-            text = "the connection that carried the snapshot has ended"
+            text = "the connection was closed during the snapshot download"
             self._refuse(
                 request_id,
                 ErrorBody(error.number, error.code, error.text, RetryClass.NEVER, text),
@@ -509,7 +518,7 @@ class Translation:
         self._answer_snapshot(stream_id, snapshot)
 
     def _answer_snapshot(self, stream_id: int, snapshot: _Snapshot) -> None:
-        """Answer the waiting request with the snapshot data received so far."""
+        """Respond to the pending request with the snapshot data received so far."""
         if not snapshot.request_id or not (snapshot.messages or snapshot.status):
             return
         request_id, snapshot.request_id = snapshot.request_id, 0
@@ -539,7 +548,7 @@ def _of_call(event: Ended) -> GrpcStatus:
 
 
 def _timeout(milliseconds: int) -> str:
-    """Return the header ``grpc-timeout``, which has eight digits at most."""
+    """Format a value for the ``grpc-timeout`` header, which is limited to eight digits."""
     if milliseconds < 100_000_000:
         return f"{milliseconds}m"
     return f"{min(milliseconds // 1000, 99_999_999)}S"

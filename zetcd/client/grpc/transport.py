@@ -1,4 +1,4 @@
-"""A client's connection to the etcd API, with the same interface as `zetcd.client.transport`."""
+"""The client transport for the etcd API. It has the same interface as `zetcd.client.transport`."""
 
 from __future__ import annotations
 
@@ -22,15 +22,15 @@ _READ_BYTES: Final = 1024 * 1024
 
 
 class GrpcTransport:
-    """At most one connection to an endpoint of the etcd API."""
+    """Manages a connection to one etcd API endpoint at a time."""
 
     is_edge_triggered = False
 
     def __init__(self, options: ClientOptions, tls: ssl.SSLContext | None = None) -> None:
-        """Start without a connection; ``tls`` has the certificates of ``options`` if they are already loaded.
+        """Create an unconnected transport. Pass ``tls`` to reuse a TLS context already loaded from ``options``.
 
         Raises:
-            InvalidArgument: a file with certificates or keys cannot be used.
+            InvalidArgument: a certificate or key file is unreadable or invalid.
         """
         self.options = options
         has_tls = any(each.startswith("https:") for each in options.endpoints)
@@ -41,14 +41,15 @@ class GrpcTransport:
         self._connection: Connection | None = None
         self._translation: Translation | None = None
         self._fault = ""
-        #: A socket pair. The first socket is readable while locally produced frames are waiting.
+        #: A socket pair used to wake the client. The first socket is readable whenever locally generated frames are
+        #: pending.
         self._wakeup: tuple[socket.socket, ...] = ()
         self._is_woken = False
 
     def for_child(self, options: ClientOptions, frames_owed: Callable[[], int]) -> GrpcTransport:
         """Return a new transport for a forked child.
 
-        The key file is not read again, because the child may no longer have permission to read it.
+        The key file is not reloaded, because the child process may no longer have permission to read it.
         """
         return GrpcTransport(options, self._tls)
 
@@ -76,7 +77,7 @@ class GrpcTransport:
         return () if self._carrier is None else (self._carrier.socket, self._wakeup[0])
 
     def send(self, frames: list[bytes]) -> None:
-        """Send frames, in order."""
+        """Send the frames in order."""
         if self._translation is not None:
             self._translation.send(frames)
             self._flush()
@@ -85,17 +86,17 @@ class GrpcTransport:
                 self._is_woken = True
 
     def _flush(self) -> None:
-        """Pass the connection's outgoing bytes to the `Carrier`, which never refuses them."""
+        """Pass the connection's outgoing bytes to the `Carrier`, which buffers them without limit."""
         assert self._carrier is not None
         assert self._connection is not None
         output, self._connection.output = self._connection.output, bytearray()
         try:
             self._carrier.socket.sendall(output)
         except OSError:
-            return  # It has ended; `loss` is about to say so.
+            return  # The connection is closed; `loss` will report it.
 
     def receive(self) -> list[bytes]:
-        """Return the frames that have arrived."""
+        """Return any frames that have been received."""
         if self._carrier is None or self._translation is None:
             return []
         if self._is_woken:
@@ -110,18 +111,19 @@ class GrpcTransport:
         try:
             frames = self._translation.receive(data)
         except ConnectionFault as error:
-            self._fault = f"it broke HTTP/2: {error.reason}"
+            self._fault = f"the server violated the HTTP/2 protocol: {error.reason}"
             return []
         self._flush()
         if data and self._translation.is_logging_in:
-            # This lets the session distinguish a login that waits for a quorum from a server that is down.
+            # Synthesize a PONG, so that the session does not assume that the server is down while a login is waiting
+            # for a quorum.
             frames.append(pack_frame(FrameType.PONG, 0))
         if self._carrier.is_hopeless and self._is_over():
             frames.append(not_connected(f"{self._endpoint}: {self._carrier.reason}"))
         return frames
 
     def loss(self) -> str:
-        """Return why the connection has ended, or "" if it has not."""
+        """Return the reason for the disconnect, or "" if the connection has not been lost."""
         if self._fault:
             return self._fault
         if self._carrier is None or self._carrier.is_hopeless or not self._is_over():
@@ -129,7 +131,7 @@ class GrpcTransport:
         return self._carrier.reason
 
     def _is_over(self) -> bool:
-        """Whether the connection has ended, and all of its data has been read."""
+        """Return whether the connection has been closed and all of its data has been read."""
         assert self._carrier is not None
         try:
             return not self._carrier.socket.recv(1, socket.MSG_DONTWAIT | socket.MSG_PEEK)
@@ -139,7 +141,7 @@ class GrpcTransport:
             return True
 
     def shut(self) -> None:
-        """End the connection, if there is one."""
+        """Close the current connection, if any."""
         if self._carrier is not None:
             self._carrier.close()
             for end in self._wakeup:
@@ -152,10 +154,10 @@ class GrpcTransport:
 
 
 def tls_context(options: TlsOptions) -> ssl.SSLContext:
-    """Return the TLS context for a client's ``https://`` connections. It follows Go's rules, as etcdctl does.
+    """Create the TLS context for ``https://`` connections, using Go's verification rules to match etcdctl.
 
     Raises:
-        InvalidArgument: a file cannot be used.
+        InvalidArgument: a certificate or key file is unreadable or invalid.
     """
     context = ssl.SSLContext(ssl.PROTOCOL_TLS_CLIENT)
     context.set_alpn_protocols(["h2"])
@@ -172,7 +174,9 @@ def tls_context(options: TlsOptions) -> ssl.SSLContext:
     if options.cert_file or options.key_file:
         if not (options.cert_file and options.key_file):
             missing = "key" if options.cert_file else "cert"
-            raise InvalidArgument(f"{missing} is missing: a certificate needs both cert and key")
+            raise InvalidArgument(
+                f"{missing} is missing: a client certificate requires both cert and key"
+            )
         _load(
             "cert",
             options.cert_file,
@@ -182,7 +186,7 @@ def tls_context(options: TlsOptions) -> ssl.SSLContext:
 
 
 def _load(field: str, path: str, load: Callable[[], None]) -> None:
-    """Load a file of certificates or keys.
+    """Load a certificate or key file.
 
     Raises:
         InvalidArgument: the file is missing or invalid.

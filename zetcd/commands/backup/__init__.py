@@ -1,5 +1,5 @@
-"""The command lines of ``zetcd backup``. `zetcd.backup` does the work, and is imported only when it is needed.
+"""Defines the ``zetcd backup`` commands. The implementation is in `zetcd.backup`, which is imported lazily.
 
-`commands` is the group. `archiving` has the commands that write an archive, `checking` those that check it, and
-`restoring` those that read from it. They share `options`.
+`commands` defines the command group. The commands that write to an archive are in `archiving`, those that check it are
+in `checking`, and those that read from it are in `restoring`. Their shared options are in `options`.
 """

@@ -1,4 +1,7 @@
-"""The commands that write an archive: ``run``, ``end``, ``choose``, ``key``, ``now``, ``mark`` and ``prune``."""
+"""Defines the commands that write to an archive.
+
+These are ``run``, ``end``, ``choose``, ``key``, ``now``, ``mark`` and ``prune``.
+"""
 
 from __future__ import annotations
 
@@ -42,12 +45,15 @@ if TYPE_CHECKING:
 
 _PATH: Final = click.Path(path_type=Path, file_okay=False)
 _DATA_DIR: Final = click.option(
-    "--data-dir", type=_PATH, help="The member's data directory, instead of CONFIG_FILE."
+    "--data-dir",
+    type=_PATH,
+    help="Path to the member's data directory. Use this instead of CONFIG_FILE.",
 )
 _WAL_DIR: Final = click.option(
     "--wal-dir",
     type=_PATH,
-    help="With --data-dir: the directory of the member's log, if it is elsewhere.",
+    help="Path to the member's write-ahead log directory, if it is outside the data directory. Requires "
+    "--data-dir.",
 )
 
 
@@ -55,36 +61,40 @@ _WAL_DIR: Final = click.option(
 @click.argument("config_file", type=FILE, required=False)
 @_DATA_DIR
 @_WAL_DIR
-@click.option("--to", "url", required=True, metavar="URL", help="URL or directory of the archive.")
+@click.option(
+    "--to", "url", required=True, metavar="URL", help="URL or directory to write the archive to."
+)
 @click.option(
     "--every",
     default=10.0,
     show_default=True,
     type=click.FloatRange(1, 3600),
     metavar="SECONDS",
-    help="Archive each change within this many seconds. Values below 4 count as 4.",
+    help="Archive each change within this many seconds. Values below 4 are treated as 4.",
 )
 @click.option(
     "--once",
     is_flag=True,
-    help="Archive all committed changes, run the tasks that are due, then exit.",
+    help="Archive all committed changes, run any tasks that are due, and exit.",
 )
 @click.option(
     "--base-every",
     metavar="DURATION",
-    help="Write a base backup this often, such as 24h. Default: daily with --keep, else when needed.",
+    help="Interval between base backups, such as 24h. By default, they are written daily if --keep is set, "
+    "and otherwise as needed.",
 )
 @click.option(
     "--keep",
     metavar="DURATION",
-    help="Prune the archive, but keep every point of this period restorable, such as 7d.",
+    help="Retention period, such as 7d. The archive is pruned automatically, but any point within this "
+    "period can still be restored.",
 )
 @KEEP_DAILY
 @KEEP_WEEKLY
 @click.option(
     "--prove-every",
     metavar="DURATION",
-    help="Restore the archive this often, such as 24h, and compare it with the member.",
+    help="Interval between trial restores, such as 24h. The restored data is compared with the member's data.",
 )
 @SCRATCH
 @RECIPIENTS
@@ -92,10 +102,11 @@ _WAL_DIR: Final = click.option(
 @DISK_KEYS
 @METADATA
 def run_command(**given: Any) -> None:  # noqa: ANN401 - click has checked each of them
-    """Archive the log of a member until SIGTERM or SIGINT.
+    """Archive a member's log continuously.
 
-    Run it on the member's machine, as the member's user or as root. Name the member by its CONFIG_FILE, or by
-    --data-dir if it is started with etcd's flags or YAML. The member need not run.
+    Run this command on the member's host, either as root or as the user that runs the member. Specify the member's
+    CONFIG_FILE, or use --data-dir if the member is configured with etcd flags or an etcd YAML file. The member does not
+    have to be running. Archiving continues until the command receives SIGTERM or SIGINT.
     """
     from zetcd.backup.run import RunOptions, archive_once, follow  # noqa: PLC0415
     from zetcd.backup.stores.opening import destination_of  # noqa: PLC0415
@@ -112,7 +123,7 @@ def run_command(**given: Any) -> None:  # noqa: ANN401 - click has checked each 
         )
         if options.prove_every and given["recipients"] and not given["identity"]:
             raise InvalidArgument(
-                "--prove-every must read the encrypted archive: add --identity FILE"
+                "--prove-every requires a secret key to read the encrypted archive: add --identity FILE"
             )
         own = config.encryption_key_file
         key_file = given["disk_key_file"] or (Path(own) if own else None)
@@ -136,17 +147,18 @@ def run_command(**given: Any) -> None:  # noqa: ANN401 - click has checked each 
 @_DATA_DIR
 @_WAL_DIR
 def end_command(config_file: Path | None, data_dir: Path | None, wal_dir: Path | None) -> None:
-    """End archiving for good. The archive itself stays as it is.
+    """Stop archiving permanently. The existing archive is left unchanged.
 
-    Stop each archiver, then run this command beside its member. If those machines are gone, run it beside
-    any running member.
+    Stop each archiver, and then run this command on the host of the member that it was archiving. If those hosts no
+    longer exist, run it on the host of any running member.
     """
     from zetcd.backup.end import end_archiving  # noqa: PLC0415
 
     with refusing():
         end_archiving(_member(config_file, data_dir, wal_dir))
     click.echo(
-        "Archiving has ended for this member, and for its cluster unless another member is archived."
+        "Archiving is now disabled for this member. Unless another member is still being archived, it is also "
+        "disabled for the cluster."
     )
 
 
@@ -155,9 +167,10 @@ def end_command(config_file: Path | None, data_dir: Path | None, wal_dir: Path |
 @click.argument("cluster")
 @METADATA
 def choose_command(url: str, cluster: str, *, may_ask_metadata: bool) -> None:
-    """Choose the copy of a cluster that restores use by default.
+    """Choose which copy of a cluster to restore by default.
 
-    CLUSTER is its name as list prints it. Stop the archivers of the other copies first. Nothing is removed.
+    CLUSTER is the name of the copy, as shown by zetcd backup list. Stop the archivers for the other copies first. This
+    command does not delete anything.
     """
     from zetcd.backup.lines import choose  # noqa: PLC0415
 
@@ -165,21 +178,21 @@ def choose_command(url: str, cluster: str, *, may_ask_metadata: bool) -> None:
         found = Source(url, cluster, may_ask_metadata=may_ask_metadata).archives()
         if len(found) > 1:
             names = ", ".join(each.name for each in found)
-            raise InvalidArgument(f"CLUSTER is {cluster!r}, must be one of {names}")
+            raise InvalidArgument(f"CLUSTER must be one of {names}, not {cluster!r}")
         choose(found[0].archive)
-    click.echo(f"Restores use {found[0].name} by default.")
+    click.echo(f"Restores will now use {found[0].name} by default.")
 
 
 def _member(config_file: Path | None, data_dir: Path | None, wal_dir: Path | None) -> Config:
     from zetcd.config import config_from_table, load_config  # noqa: PLC0415
 
     if (config_file is None) == (data_dir is None) or (wal_dir and not data_dir):
-        raise InvalidArgument("name the member by either its CONFIG_FILE or --data-dir DIRECTORY")
+        raise InvalidArgument("specify the member with either CONFIG_FILE or --data-dir DIRECTORY")
     if config_file is None:
         return config_from_table({"data-dir": str(data_dir), "wal-dir": str(wal_dir or "")})
     if config_file.suffix in (".yaml", ".yml"):
         raise InvalidArgument(
-            f"{config_file} is a configuration of etcd: name its data-dir with --data-dir instead"
+            f"{config_file} is an etcd configuration file: pass its data-dir value to --data-dir instead"
         )
     return load_config(config_file)
 
@@ -187,7 +200,10 @@ def _member(config_file: Path | None, data_dir: Path | None, wal_dir: Path | Non
 @click.command("key")
 @click.argument("file", type=click.Path(path_type=Path, dir_okay=False))
 def key_command(file: Path) -> None:
-    """Make a key for encrypted archives: the secret one goes into FILE, the public one is printed."""
+    """Generate a key pair for encrypting archives.
+
+    The secret key is written to FILE, and the public key is printed.
+    """
     with refusing(), needing_age():
         from zetcd.backup.stores.age_keys import write_identity  # noqa: PLC0415
 
@@ -203,10 +219,11 @@ def key_command(file: Path) -> None:
 def now_command(
     source: Source, recipients: tuple[str, ...], to_time: str | None, scratch: Path | None
 ) -> None:
-    """Write a base backup of the newest state in the archive at URL.
+    """Write a base backup of the latest archived state.
 
-    This needs the archive's keys, but no member. Restores of later points start there, and prune can remove what is
-    older. zetcd backup run --base-every writes them on a schedule.
+    This command works directly on the archive at URL. It requires the archive's keys, but does not need access to a
+    member. Restores to later points start from the new base backup, which allows zetcd backup prune to remove older
+    files. To write base backups on a schedule, use zetcd backup run --base-every.
     """
     from zetcd.backup.base_backup import current_recipients, write_base  # noqa: PLC0415
     from zetcd.backup.points import find  # noqa: PLC0415
@@ -232,12 +249,13 @@ def now_command(
 @click.argument("name")
 @CLUSTER
 @click.option(
-    "--to-revision", type=REVISION, help="Name this revision instead of the present state."
+    "--to-revision", type=REVISION, help="Mark this revision instead of the current state."
 )
 @click.option(
     "--wait",
     metavar="DURATION",
-    help="Fail unless the archive has the point within this time, such as 30s.",
+    help="How long to wait for the marked revision to be archived, such as 30s. The command fails if the "
+    "wait times out.",
 )
 @METADATA
 def mark_command(
@@ -249,9 +267,9 @@ def mark_command(
     wait: str | None,
     may_ask_metadata: bool,
 ) -> None:
-    """Give the cluster's present state a name, for --to-mark.
+    """Mark the cluster's current state as a named restore point.
 
-    The mark includes every write that was made before this command.
+    The mark covers every write made before this command was run. To restore to the mark, pass NAME to --to-mark.
     """
     from zetcd.backup.mark import is_archived, present_of, put_mark  # noqa: PLC0415
     from zetcd.core.archive.named_points import object_of  # noqa: PLC0415
@@ -267,14 +285,17 @@ def mark_command(
         else:
             archive = source.archive()
         point = put_mark(archive, name, to_revision, index)
-        click.echo(f"{name} is revision {to_revision}")
+        click.echo(f"{name} marks revision {to_revision}")
         if is_archived(archive, point, seconds):
             return
         if wait is not None:
             raise NotArchived(
-                f"{name} is recorded, but not archived after {wait}: check that zetcd backup run is running"
+                f"the mark {name} was saved, but its revision was not archived within {wait}: check that zetcd "
+                "backup run is running"
             )
-        note(f"{name} can be restored only once it is archived; --wait 30s waits for that")
+        note(
+            f"{name} cannot be restored until its revision has been archived; use --wait 30s to wait for the archiver"
+        )
 
 
 @click.command("prune")
@@ -283,19 +304,24 @@ def mark_command(
     "--keep",
     required=True,
     metavar="DURATION",
-    help="Keep every point of this period restorable, such as 7d.",
+    help="Retention period, such as 7d. Any point within this period can still be restored after pruning.",
 )
 @KEEP_DAILY
 @KEEP_WEEKLY
-@click.option("--yes", is_flag=True, help="Remove the files. Without this, they are only counted.")
+@click.option(
+    "--yes", is_flag=True, help="Remove the files. Without this flag, the command only counts them."
+)
 @reading
 def prune_command(
     source: Source, keep: str, keep_daily: int, keep_weekly: int, *, yes: bool
 ) -> None:
-    """Remove the files that only older points need, of all clusters at URL or of --cluster.
+    """Remove archive files that are no longer needed.
 
-    Exit code 4: a base backup that would stay is damaged, or the last proof failed. That cluster keeps all its
-    files.
+    This command removes files that are only required for restore points you no longer retain. All clusters archived at
+    URL are pruned, unless you select one with --cluster.
+
+    The command exits with code 4 if a base backup that would be retained is damaged, or if the latest proof (trial
+    restore) failed. In that case, none of the affected cluster's files are removed.
     """
     from zetcd.backup.prune import prune  # noqa: PLC0415
     from zetcd.common.go_text import size_text  # noqa: PLC0415
@@ -307,20 +333,24 @@ def prune_command(
         with progress_shown() as progress:
             done = prune(archive, retention, time.time(), progress, removes=yes)
         verb, hint = (
-            ("Removed", "") if yes else ("Would remove", "; --yes does it" if done.files else "")
+            ("Removed", "")
+            if yes
+            else ("Would remove", "; add --yes to remove them" if done.files else "")
         )
         click.echo(f"{prefix}{verb} {done.files} files, {size_text(done.bytes)}{hint}")
         if done.long_term:
             note(
-                f"{prefix}{done.long_term} of them are daily or weekly base backups: see --keep-daily, --keep-weekly"
+                f"{prefix}{done.long_term} of these files are daily or weekly base backups: see --keep-daily and "
+                "--keep-weekly"
             )
         if done.marks:
             note(
-                f"these marks are older than the oldest point that is kept: {', '.join(done.marks)}"
+                f"the following marks are older than the earliest retained restore point: {', '.join(done.marks)}"
             )
         if done.lacks_bases:
             click.echo(
-                f"{prefix}Older points are removed when two base backups are old enough: zetcd backup now writes one"
+                f"{prefix}Older restore points cannot be removed until two base backups are old enough; to write "
+                "a base backup, run 'zetcd backup now'"
             )
 
     for_each(source.archives(), prune_one)

@@ -1,4 +1,4 @@
-"""The commands that check an archive: ``list``, ``verify`` and ``prove``."""
+"""Defines the commands that check an archive: ``list``, ``verify`` and ``prove``."""
 
 from __future__ import annotations
 
@@ -26,16 +26,19 @@ from zetcd.errors import CorruptArchive, NotArchived
 if TYPE_CHECKING:
     from zetcd.backup.repository import StoredArchive
 
-#: Timeout of the hash request, which is slow on a large store.
+#: The timeout for the hash request, which can take a long time on a large store.
 _HASH_SECONDS: Final = 600.0
 
 
 @click.command("list")
 @click.argument("url")
-@click.option("--json", "is_json", is_flag=True, help="Print one JSON array.")
+@click.option("--json", "is_json", is_flag=True, help="Print the output as a JSON array.")
 @METADATA
 def list_command(url: str, *, is_json: bool, may_ask_metadata: bool) -> None:
-    """Show what the archives at URL can restore, and which keys that needs."""
+    """List the archives at URL.
+
+    The output shows what can be restored from each archive and which keys are required.
+    """
     import msgspec  # noqa: PLC0415
 
     from zetcd.backup.catalog import archives_in  # noqa: PLC0415
@@ -47,7 +50,7 @@ def list_command(url: str, *, is_json: bool, may_ask_metadata: bool) -> None:
         if is_json:
             click.echo(msgspec.json.format(msgspec.json.encode(found), indent=2).decode())
         else:
-            click.echo(text_of(found) or f"{url} has no archive\n", nl=False)
+            click.echo(text_of(found) or f"{url} does not contain an archive\n", nl=False)
 
 
 @click.command("verify")
@@ -55,9 +58,13 @@ def list_command(url: str, *, is_json: bool, may_ask_metadata: bool) -> None:
 @SCRATCH
 @reading
 def verify_command(source: Source, scratch: Path | None) -> None:
-    """Read every file at URL, of all clusters or of --cluster, and restore it into a temporary directory.
+    """Check that an archive is intact and can be restored.
 
-    This does not show that the archive is up to date: prove does. Exit code 4: the error names a damaged file.
+    This command reads every file in the archive at URL and restores the data into a temporary directory. All clusters
+    are checked, unless you select one with --cluster.
+
+    This command does not check that the archive is up to date; use zetcd backup prove for that. If a file is damaged,
+    the error message identifies it and the exit code is 4.
     """
     from zetcd.backup.verify import gaps_between, verify  # noqa: PLC0415
 
@@ -66,8 +73,8 @@ def verify_command(source: Source, scratch: Path | None) -> None:
             proved = verify(archive, scratch, progress)
         for each in proved:
             click.echo(
-                f"{prefix}Restored entries {each.first} to {each.last}, revision {each.revision}; "
-                f"compared with the member at {each.compared} points"
+                f"{prefix}Restored entries {each.first} to {each.last}, revision {each.revision}; checked "
+                f"against the member's recorded revision at {each.compared} points"
             )
         for first, last in gaps_between(proved):
             note(f"{prefix}the archive has a gap: entries {first} to {last} cannot be restored")
@@ -83,20 +90,22 @@ def verify_command(source: Source, scratch: Path | None) -> None:
     default="30s",
     show_default=True,
     metavar="DURATION",
-    help="How long to wait for the archive to reach the cluster's revision. Use more than the archiver's --every.",
+    help="How long to wait for the archive to catch up with the cluster's revision. This should be longer "
+    "than the archiver's --every interval.",
 )
 @click.option(
     "--metrics",
     "file",
     type=click.Path(path_type=Path, dir_okay=False),
-    help="Write the outcome here for node_exporter, such as …/zetcd.prom.",
+    help="Write the result to this metrics file for node_exporter, such as …/zetcd.prom.",
 )
 @reading
 def prove_command(source: Source, scratch: Path | None, wait: str, file: Path | None) -> None:
-    """Restore the newest state at URL, and compare it with the running cluster.
+    """Compare a trial restore with the running cluster.
 
-    Exit code 0: every revision up to the start of this command is archived, and its keys are those of the cluster.
-    1: the archive is behind. 4: they differ, or the archive is damaged.
+    This command restores the latest state from the archive at URL. It exits with code 0 if every revision written
+    before the command started has been archived and the restored keys match the cluster's. It exits with code 1 if the
+    archive is lagging behind, and with code 4 if the keys differ or the archive is damaged.
     """
     from zetcd.backup.mark import present_of  # noqa: PLC0415
     from zetcd.backup.prove import Live, prove, recording, write_metrics  # noqa: PLC0415
@@ -115,7 +124,7 @@ def prove_command(source: Source, scratch: Path | None, wait: str, file: Path | 
             raise
     if file is not None:
         write_metrics(file, archive, proof, time.time())
-    click.echo(f"Restored revision {proof.revision}: hash {proof.hash}, as in the cluster")
+    click.echo(f"Restored revision {proof.revision}: hash {proof.hash} matches the cluster")
 
 
 COMMANDS: Final = (list_command, verify_command, prove_command)

@@ -1,4 +1,4 @@
-"""The group ``zetcd backup``."""
+"""Defines the ``zetcd backup`` command group."""
 
 from __future__ import annotations
 
@@ -9,10 +9,10 @@ from zetcd.commands.backup import archiving, checking, restoring
 
 @click.group(name="backup", commands=[*archiving.COMMANDS, *checking.COMMANDS, *restoring.COMMANDS])
 def backup_group() -> None:
-    """Archive a member's log, and restore from it.
+    """Archive a member's log and restore from the archive.
 
-    Any revision and any second can be restored.
+    You can restore to any revision, or to any point in time with one-second precision.
 
-    An archive is in a directory or an object store: /backups/prod, file:///backups/prod, s3://bucket/prod, gs://… or
-    az://….
+    An archive can be stored in a directory or an object store, for example /backups/prod, file:///backups/prod,
+    s3://bucket/prod, gs://… or az://….
     """

@@ -1,4 +1,4 @@
-"""Options that several commands of ``zetcd backup`` share, and how those commands report errors and progress."""
+"""Provides shared options, error handling and progress reporting for the ``zetcd backup`` commands."""
 
 from __future__ import annotations
 
@@ -40,27 +40,29 @@ FILE: Final = click.Path(path_type=Path, dir_okay=False, exists=True)
 DIRECTORY: Final = click.Path(path_type=Path, file_okay=False, exists=True)
 REVISION: Final = click.IntRange(1, 2**63 - 1)
 CLUSTER: Final = click.option(
-    "--cluster", default="", help="The cluster as zetcd backup list names it, if there are several."
+    "--cluster",
+    default="",
+    help="Cluster to use if several are archived. Specify the name shown by zetcd backup list.",
 )
 RECIPIENTS: Final = click.option(
     "--recipient",
     "recipients",
     multiple=True,
     metavar="KEY",
-    help="Encrypt for the owner of this public key (age1…). Can be repeated.",
+    help="Encrypt the archive with this public key (age1…). Can be specified multiple times.",
 )
 IDENTITY: Final = click.option(
     "--identity",
     type=FILE,
     envvar="ZETCD_IDENTITY_FILE",
     show_envvar=True,
-    help="File with the secret keys of an encrypted archive.",
+    help="File containing the secret keys for decrypting the archive.",
 )
 DISK_KEYS: Final = click.option(
     "--encryption-key-file",
     "disk_key_file",
     type=FILE,
-    help="File with the members' disk keys. Default: $ZETCD_ENCRYPTION_KEY_FILE.",
+    help="File containing the members' disk encryption keys. Default: $ZETCD_ENCRYPTION_KEY_FILE.",
 )
 METADATA: Final = click.option(
     "--metadata-credentials",
@@ -68,35 +70,37 @@ METADATA: Final = click.option(
     is_flag=True,
     envvar="ZETCD_METADATA_CREDENTIALS",
     show_envvar=True,
-    help="Ask the cloud's metadata service for the credentials of this machine or pod.",
+    help="Fetch credentials for this machine or pod from the cloud provider's metadata service.",
 )
 SCRATCH: Final = click.option(
-    "--scratch", type=DIRECTORY, help="Directory for the temporary store. Default: $TMPDIR."
+    "--scratch",
+    type=DIRECTORY,
+    help="Directory in which to create the temporary store. Default: $TMPDIR.",
 )
 KEEP_DAILY: Final = click.option(
     "--keep-daily",
     default=0,
     type=click.IntRange(0, 100_000),
     metavar="N",
-    help="Beyond the period of --keep, keep one base backup for each of N days.",
+    help="In addition to the --keep period, retain one base backup per day for N days.",
 )
 KEEP_WEEKLY: Final = click.option(
     "--keep-weekly",
     default=0,
     type=click.IntRange(0, 100_000),
     metavar="N",
-    help="Beyond the period of --keep, keep one base backup for each of N weeks.",
+    help="In addition to the --keep period, retain one base backup per week for N weeks.",
 )
 
 
 def note(text: str) -> None:
-    """Print a message for the user, separately from the command's output."""
+    """Print a note to stderr, so that it does not mix with the command's output."""
     if text:
         click.echo(f"Note: {text}", err=True)
 
 
 class Source(NamedTuple):
-    """The archive that a command line names, and the keys for it."""
+    """The archive location and keys specified on the command line."""
 
     url: str
     cluster: str = ""
@@ -105,13 +109,13 @@ class Source(NamedTuple):
     may_ask_metadata: bool = False
 
     def store(self, field: str = "URL") -> ObjectStore:
-        """Open the object store. ``field`` names the URL's argument in error messages."""
+        """Open the object store. ``field`` is the argument name that error messages use for the URL."""
         from zetcd.backup.stores.opening import open_store  # noqa: PLC0415
 
         return open_store(self.url, field, may_ask_metadata=self.may_ask_metadata)
 
     def keys(self, recipients: tuple[str, ...] = ()) -> Keys:
-        """Return the keys for decrypting the archive, and for encrypting to ``recipients``."""
+        """Return the keys used to decrypt the archive and to encrypt data for ``recipients``."""
         from zetcd.backup.repository import Keys  # noqa: PLC0415
 
         keys = Keys(disk_key_file=str(self.disk_key_file or ""))
@@ -126,19 +130,19 @@ class Source(NamedTuple):
         )
 
     def archive(self) -> StoredArchive:
-        """Open the single archive that the options select."""
+        """Open the archive selected by the command-line options."""
         from zetcd.backup.catalog import newest_history  # noqa: PLC0415
 
         return newest_history(self.archives(), self.url, note)
 
     def archives(self) -> list[Named]:
-        """Open all archives, or those that ``--cluster`` names."""
+        """Open all archives, or only those that match ``--cluster``."""
         from zetcd.backup.catalog import archives_in, selected  # noqa: PLC0415
 
         return selected(archives_in(self.store(), self.keys()), self.url, self.cluster)
 
     def archive_of(self, client: Client) -> StoredArchive:
-        """Open the archive of the running cluster's own history, unless ``--cluster`` names another."""
+        """Open the archive for the running cluster's current history, unless ``--cluster`` selects another one."""
         from zetcd.backup.catalog import archive_of  # noqa: PLC0415
 
         if self.cluster:
@@ -148,12 +152,12 @@ class Source(NamedTuple):
         return archive
 
     def of(self, client: Client) -> Source:
-        """Select the archive of the connected ``client``'s cluster, unless ``--cluster`` names another."""
+        """Select the archive for the cluster that ``client`` is connected to, unless ``--cluster`` overrides it."""
         return self._replace(cluster=self.cluster or f"{client.cluster_id:x}")
 
 
 def reading(command: Callable[..., None]) -> Callable[..., None]:
-    """Add the options that select an archive and its keys, and pass them to the command as one argument."""
+    """Add options for selecting an archive and its keys, and pass their values to the command as a `Source`."""
 
     @wraps(command)
     def with_source(
@@ -171,7 +175,10 @@ def reading(command: Callable[..., None]) -> Callable[..., None]:
 
 
 def for_each(archives: list[Named], work: Callable[[str, StoredArchive], None]) -> None:
-    """Call ``work`` with a line prefix and an archive, for each archive. A failure does not stop the others."""
+    """Call ``work`` for each archive, passing an output prefix and the archive.
+
+    If one call fails, continue with the remaining archives.
+    """
     if len(archives) == 1:
         work("", archives[0].archive)
         return
@@ -187,24 +194,26 @@ def for_each(archives: list[Named], work: Callable[[str, StoredArchive], None]) 
 
 
 def duration_of(text: str | None, field: str) -> float:
-    """Parse a duration option as seconds, or return 0 if it is not given."""
+    """Convert a duration option to seconds, or return 0 if the option was omitted."""
     from zetcd.backup.typed_times import typed_duration  # noqa: PLC0415
 
     return 0.0 if text is None else typed_duration(text, field)
 
 
 def retention_of(keep: str | None, daily: int, weekly: int) -> Retention | None:
-    """Parse ``--keep``, ``--keep-daily`` and ``--keep-weekly``; return None to keep everything."""
+    """Parse ``--keep``, ``--keep-daily`` and ``--keep-weekly``. Return None if nothing should be pruned."""
     from zetcd.core.archive.retention import Retention  # noqa: PLC0415
 
     if keep is None and (daily or weekly):
-        raise InvalidArgument("--keep-daily and --keep-weekly need --keep, such as --keep 7d")
+        raise InvalidArgument(
+            "--keep-daily and --keep-weekly require --keep, for example --keep 7d"
+        )
     return None if keep is None else Retention(duration_of(keep, "--keep"), daily, weekly)
 
 
 @contextmanager
 def _cleaning_up_on_sigterm() -> Iterator[None]:
-    """Turn SIGTERM into an exception, so that temporary stores are removed. They may hold unencrypted values."""
+    """Convert SIGTERM to an exception so that temporary stores, which may contain plaintext, are cleaned up."""
     if threading.current_thread() is not threading.main_thread():
         yield
         return
@@ -217,7 +226,7 @@ def _cleaning_up_on_sigterm() -> Iterator[None]:
 
 @contextmanager
 def refusing() -> Iterator[None]:
-    """Turn errors into a one-line message and an exit code."""
+    """Report errors as one-line messages, and exit with the corresponding exit code."""
     try:
         with _cleaning_up_on_sigterm():
             yield
@@ -226,7 +235,7 @@ def refusing() -> Iterator[None]:
         click.echo(f"Error: {error.detail if is_plain else error}", err=True)
         sys.exit(ExitCode.USAGE if isinstance(error, InvalidArgument) else exit_code_of(error))
     except BrokenPipeError:
-        # The reader, such as `head`, has closed the pipe. Discard the remaining output.
+        # The process reading the output, such as `head`, has closed the pipe. Discard any remaining output.
         os.dup2(os.open(os.devnull, os.O_WRONLY), sys.stdout.fileno())
         sys.exit(ExitCode.FAILED)
     except OSError as error:
@@ -241,7 +250,7 @@ _CONNECTION: Final = (
 
 
 def _connection_options() -> list[click.Parameter]:
-    """Return zetcdctl's connection flags, which also read its environment variables."""
+    """Return zetcdctl's connection flags, including support for their environment variables."""
     from zetcd.commands.zetcdctl.cli import global_options  # noqa: PLC0415
 
     names = {f"--{each}" for each in _CONNECTION}
@@ -250,7 +259,7 @@ def _connection_options() -> list[click.Parameter]:
 
 @contextmanager
 def running_cluster() -> Iterator[Client]:
-    """Connect to the cluster that the flags name."""
+    """Connect to the cluster specified by the connection flags."""
     from zetcd.commands.zetcdctl.cli import Cli  # noqa: PLC0415
 
     cli = click.get_current_context().find_root().obj or Cli()
@@ -261,28 +270,30 @@ def running_cluster() -> Iterator[Client]:
 
 
 class WithConnection(click.Command):
-    """A command that accepts zetcdctl's connection flags, which are created lazily."""
+    """A command that accepts zetcdctl's connection flags. The flags are created lazily."""
 
     def get_params(self, ctx: click.Context) -> list[click.Parameter]:
-        """Return the command's own options, and those of the connection."""
+        """Return the command's own options together with the connection options."""
         own = super().get_params(ctx)
         return [*own[:-1], *_connection_options(), own[-1]]
 
 
 TO_REVISION: Final = click.option(
-    "--to-revision", type=REVISION, help="The state at this revision."
+    "--to-revision", type=REVISION, help="Use the state as of this revision."
 )
 TO_TIME: Final = click.option(
     "--to-time",
     metavar="TIME",
-    help='The state at this time: "2026-12-22 10:00 UTC", "10 minutes ago" or @1797933600.',
+    help='Use the state as of this time, such as "2026-12-22 10:00 UTC", "10 minutes ago" or @1797933600.',
 )
-TO_MARK: Final = click.option("--to-mark", metavar="NAME", help="The point with this name.")
-PREFIX: Final = click.option("--prefix", is_flag=True, help="All keys that begin with KEY.")
+TO_MARK: Final = click.option(
+    "--to-mark", metavar="NAME", help="Use the state as of this named mark."
+)
+PREFIX: Final = click.option("--prefix", is_flag=True, help="Select all keys that start with KEY.")
 
 
 def keys_named(key: str, *, is_prefix: bool) -> KeyRange:
-    """Return the key range that a key or prefix argument selects."""
+    """Return the key range selected by a key or prefix argument."""
     from zetcd.backup.inspect import KeyRange  # noqa: PLC0415
     from zetcd.client.requests import prefix_end  # noqa: PLC0415
 
@@ -293,7 +304,7 @@ def keys_named(key: str, *, is_prefix: bool) -> KeyRange:
 
 
 def target_of(end: str, points: dict[str, int | str | None], archive: StoredArchive) -> Target:
-    """Return the target that the ``--from-…`` or ``--to-…`` options specify."""
+    """Return the restore target specified by the ``--from-…`` or ``--to-…`` options."""
     from zetcd.backup.points import Target  # noqa: PLC0415
     from zetcd.backup.typed_times import typed_time  # noqa: PLC0415
 
@@ -324,16 +335,16 @@ def needing_age() -> Iterator[None]:
         if error.name != "pyrage":
             raise
         raise InvalidArgument(
-            "encryption needs the package pyrage: pip install 'zetcd[backup]'"
+            "encryption requires the pyrage package: run pip install 'zetcd[backup]'"
         ) from None
 
 
 def report_point(target: Target, point: RestorePoint, revision: Revision) -> None:
-    """Print the time and revision that ``--to-time`` resolved to, and any uncertainty about that restore point."""
+    """Print the time and revision that ``--to-time`` resolved to, and any caveat about the restore point."""
     from zetcd.core.archive.times import exact_time_text  # noqa: PLC0415
 
     if target.wall_ms is not None:
-        note(f"--to-time {exact_time_text(target.wall_ms)} is revision {revision}")
+        note(f"--to-time {exact_time_text(target.wall_ms)} corresponds to revision {revision}")
     note(point.note)
 
 
@@ -351,7 +362,7 @@ def _logged_progress() -> Callable[[Index], None]:
 
 @contextmanager
 def progress_shown() -> Iterator[Callable[[Index], None]]:
-    """Show the replay's progress, continuously on a terminal and occasionally in a log."""
+    """Show replay progress as a live status line on a terminal, or as periodic messages otherwise."""
     if not sys.stderr.isatty():
         yield _logged_progress()
         return

@@ -1,4 +1,4 @@
-"""The commands that read from an archive: ``log``, ``get``, ``revert``, ``export`` and ``restore``."""
+"""Defines the commands that read an archive: ``log``, ``get``, ``revert``, ``export`` and ``restore``."""
 
 from __future__ import annotations
 
@@ -36,7 +36,7 @@ if TYPE_CHECKING:
     from zetcd.common.scalars import Revision
     from zetcd.messages.kv import KeyValue
 
-#: The values of ``--to-…`` and ``--from-…``.
+#: The values of the ``--to-…`` and ``--from-…`` options.
 _Points = dict[str, int | str | None]
 
 
@@ -44,19 +44,21 @@ _Points = dict[str, int | str | None]
 @click.argument("url")
 @click.argument("wanted", metavar="[KEY]", default="")
 @PREFIX
-@click.option("--from-revision", type=REVISION, help="First revision.")
-@click.option("--from-time", metavar="TIME", help="Changes after this time.")
+@click.option("--from-revision", type=REVISION, help="Show changes starting at this revision.")
+@click.option("--from-time", metavar="TIME", help="Show changes made after this time.")
 @TO_REVISION
 @TO_TIME
 @TO_MARK
-@click.option("--json", "is_json", is_flag=True, help="Print each change as JSON, with its value.")
+@click.option(
+    "--json", "is_json", is_flag=True, help="Print each change as JSON, including the value."
+)
 @reading
 def log_command(
     source: Source, wanted: str, *, prefix: bool, is_json: bool, **points: int | str | None
 ) -> None:
-    """Show when KEY was changed. Without KEY, show the changes of all keys.
+    """Show the archived change history of KEY. If KEY is omitted, show changes to all keys.
 
-    Each time shows when the archiver noticed the change, usually within a second.
+    Timestamps indicate when the archiver detected each change, which is usually within a second of the write.
     """
     from zetcd.backup.inspect import changes  # noqa: PLC0415
     from zetcd.common.go_text import quote  # noqa: PLC0415
@@ -81,7 +83,10 @@ def log_command(
 @TO_MARK
 @click.option("--json", "is_json", is_flag=True, help="Print a JSON object for each key.")
 @click.option(
-    "--txn", "is_txn", is_flag=True, help="Print input for zetcdctl txn that puts the keys back."
+    "--txn",
+    "is_txn",
+    is_flag=True,
+    help="Print a transaction that you can pipe to zetcdctl txn to restore the keys.",
 )
 @reading
 def get_command(
@@ -93,7 +98,7 @@ def get_command(
     is_txn: bool,
     **points: int | str | None,
 ) -> None:
-    """Show KEY as it was at some revision or time. Without KEY, show all keys."""
+    """Show the value of KEY at a given revision or time. If KEY is omitted, show all keys."""
     with _keys_at(source, points, keys_named(wanted, is_prefix=prefix)) as found:
         if is_txn:
             _print_txn(found)
@@ -118,7 +123,7 @@ def _keys_at(source: Source, points: _Points, keys: KeyRange) -> Iterator[Iterat
 
 
 def _print_txn(found: Iterable[KeyValue]) -> None:
-    """Print a transaction without conditions, with the puts as its success branch and no failure branch."""
+    """Print an unconditional transaction whose success branch puts the keys and whose failure branch is empty."""
     from zetcd.backup.revert import TXN_OPS  # noqa: PLC0415
     from zetcd.common.go_text import quote  # noqa: PLC0415
 
@@ -128,16 +133,20 @@ def _print_txn(found: Iterable[KeyValue]) -> None:
         count += 1
         click.echo(f"put -- {quote(each.key)} {quote(each.value)}")
         if each.lease:
-            note(f"{quote(each.key)} had a lease: if you put it back this way, it never expires")
+            note(
+                f"{quote(each.key)} was attached to a lease, but will never expire if you restore it with this "
+                "transaction"
+            )
     click.echo("\n")
     if count > TXN_OPS:
         note(
-            f"a transaction takes at most {TXN_OPS} keys; zetcd backup revert uses several transactions"
+            f"a transaction can write at most {TXN_OPS} keys; use zetcd backup revert, which splits the keys "
+            "across multiple transactions"
         )
 
 
 def _json(kv: KeyValue, **more: object) -> str:
-    """Return a key's fields for JSON output, with bytes encoded as base64."""
+    """Format a key's fields as JSON, with bytes encoded as base64."""
     import msgspec  # noqa: PLC0415
 
     fields = {name: getattr(kv, name) for name in kv.__struct_fields__}
@@ -146,25 +155,27 @@ def _json(kv: KeyValue, **more: object) -> str:
 
 @click.command("revert", cls=WithConnection)
 @click.argument("url")
-# The parameter cannot be called "key", because the option --key has that name.
+# This parameter cannot be named "key", because that would clash with the --key option.
 @click.argument("wanted", metavar="KEY", default="")
 @PREFIX
-@click.option("--all", "is_all", is_flag=True, help="Every key, instead of KEY.")
+@click.option("--all", "is_all", is_flag=True, help="Revert all keys instead of a specific KEY.")
 @TO_REVISION
 @TO_TIME
 @TO_MARK
 @click.option(
-    "--overwrite", is_flag=True, help="Also overwrite keys that now have a different value."
+    "--overwrite", is_flag=True, help="Also overwrite existing keys whose values have changed."
 )
 @click.option(
     "--leased-keys",
     default="skip",
     show_default=True,
     type=click.Choice(["skip", "reattach", "detach"]),
-    help="What to do with keys that had a lease: skip them, reattach them if the lease still exists, or put "
-    "them back without it.",
+    help="How to handle keys that were attached to a lease: skip them, reattach them if the lease still "
+    "exists, or restore them without a lease.",
 )
-@click.option("--yes", is_flag=True, help="Write the keys. Without this, they are only counted.")
+@click.option(
+    "--yes", is_flag=True, help="Write the keys. Without this flag, the command only counts them."
+)
 @reading
 def revert_command(  # noqa: PLR0913 - one for each option
     source: Source,
@@ -177,20 +188,25 @@ def revert_command(  # noqa: PLR0913 - one for each option
     yes: bool,
     **points: int | str | None,
 ) -> None:
-    """Put KEY back into the running cluster, as it was at some revision or time.
+    """Restore KEY from the archive into the running cluster.
 
-    Keys that exist stay as they are, and so does everything else.
+    The key is restored to the value that it had at the given revision or time. Keys that currently exist are left
+    unchanged unless you pass --overwrite. Nothing else in the cluster is modified.
     """
     from zetcd.backup.revert import RevertOptions, revert  # noqa: PLC0415
     from zetcd.common.go_text import quote  # noqa: PLC0415
 
     if is_all and wanted:
         raise InvalidArgument("KEY and --all cannot be used together")
-    # Refuse an empty key, so that an unset shell variable cannot overwrite the whole store.
+    # Reject an empty key, so that an unset shell variable cannot cause the whole store to be overwritten.
     if not wanted and not is_all and (overwrite or not prefix):
-        raise InvalidArgument("KEY is empty: name a key or a prefix, or use --all for every key")
+        raise InvalidArgument(
+            "KEY is empty: specify a key or prefix, or use --all to revert all keys"
+        )
     if all(each is None for each in points.values()):
-        raise InvalidArgument("name the point to go back to: --to-revision, --to-time or --to-mark")
+        raise InvalidArgument(
+            "specify the point to revert to with --to-revision, --to-time or --to-mark"
+        )
     with running_cluster() as client:
         client.status()
         with _keys_at(source.of(client), points, keys_named(wanted, is_prefix=prefix)) as old:
@@ -201,17 +217,17 @@ def revert_command(  # noqa: PLR0913 - one for each option
 
 def _print_reverted(done: Reverted, *, is_written: bool) -> None:
     if is_written:
-        click.echo(f"Keys put back: {done.written}")
+        click.echo(f"Keys restored: {done.written}")
     else:
-        click.echo(f"Keys to put back: {done.written}{'; --yes does it' if done.written else ''}")
+        click.echo(f"Keys to restore: {done.written}{'; --yes does it' if done.written else ''}")
     if done.changed:
         click.echo(
-            f"Keys that stay, with another value: {done.changed}; --overwrite puts them back"
+            f"Keys skipped because their values have changed: {done.changed}; use --overwrite to restore them"
         )
     if done.skipped:
-        click.echo(f"Keys skipped because of a lease: {done.skipped}; see --leased-keys")
+        click.echo(f"Keys skipped because they had a lease: {done.skipped}; see --leased-keys")
     if not any(done):
-        note("no such key existed at that point: zetcd backup log shows when it did")
+        note("no matching key existed at that point: run zetcd backup log to see the key's history")
 
 
 @click.command("export")
@@ -222,7 +238,10 @@ def _print_reverted(done: Reverted, *, is_written: bool) -> None:
 @TO_MARK
 @reading
 def export_command(source: Source, file: Path, **points: int | str | None) -> None:
-    """Write FILE, a snapshot file that zetcdutl and etcdutl restore."""
+    """Export a snapshot from the archive to FILE.
+
+    The snapshot can be restored with either zetcdutl or etcdutl.
+    """
     from zetcd.backup.export import export  # noqa: PLC0415
     from zetcd.backup.points import find  # noqa: PLC0415
     from zetcd.backup.replay import disk_keys  # noqa: PLC0415
@@ -242,7 +261,11 @@ def export_command(source: Source, file: Path, **points: int | str | None) -> No
 
 @click.command("restore")
 @click.option(
-    "--from", "url", required=True, metavar="URL", help="URL or directory of the archive."
+    "--from",
+    "url",
+    required=True,
+    metavar="URL",
+    help="URL or directory of the archive to restore from.",
 )
 @TO_REVISION
 @TO_TIME
@@ -250,18 +273,21 @@ def export_command(source: Source, file: Path, **points: int | str | None) -> No
 @click.option(
     "--to-entry",
     type=REVISION,
-    help="Stop at this entry of the log. The first member's restore prints it for the others.",
+    help="Restore up to this log entry. When you restore the first member, the command prints the value to "
+    "use for the other members.",
 )
 @member_options
 @click.option(
     "--initial-cluster-token",
     default="",
-    help="Part of the new cluster's id. Default: derived from the old id and the restored point.",
+    help="Token used to generate the new cluster's id. By default, it is derived from the old cluster id "
+    "and the restore point.",
 )
 @click.option(
     "--above-archive",
     is_flag=True,
-    help="Repeat --bump-revision until the revision is above those of all clusters in the archive.",
+    help="Apply --bump-revision repeatedly until the revision is higher than that of every cluster in the "
+    "archive.",
 )
 @reading
 def restore_command(
@@ -272,9 +298,11 @@ def restore_command(
     to_entry: int | None,
     **member: object,
 ) -> None:
-    """Make a data directory as it was at some revision or time, by default the last one.
+    """Restore a data directory from an archive.
 
-    It is for a new cluster. Do this for each of its members, with the point that the first one prints.
+    By default, the latest archived state is restored, but you can select an earlier revision or time. The restored
+    directory belongs to a new cluster, so run this command once for each member of that cluster. The first run prints
+    the restore point to use for the remaining members.
     """
     from zetcd.backup.catalog import exact_name  # noqa: PLC0415
     from zetcd.backup.points import Target, find  # noqa: PLC0415
@@ -283,9 +311,9 @@ def restore_command(
 
     bump, is_above = bump_of(member), bool(member.pop("above_archive"))
     if is_above and not bump:
-        raise InvalidArgument("--above-archive needs --bump-revision")
+        raise InvalidArgument("--above-archive requires --bump-revision")
     if to_entry and (to_time or to_mark):
-        raise InvalidArgument("--to-entry cannot be used together with --to-time or --to-mark")
+        raise InvalidArgument("--to-entry cannot be used with --to-time or --to-mark")
     archive, above = _to_restore(source, is_above=is_above)
     points = {"to_revision": to_revision, "to_time": to_time, "to_mark": to_mark}
     target = target_of("to", points, archive)
@@ -299,26 +327,27 @@ def restore_command(
     report_point(target, point, revision)
     if target == Target():
         last_ms = archive.time_of(point.index, archive.contents())
-        when = f"; its last change is from {time_text(last_ms)}" if last_ms else ""
-        note(f"this is the end of the archive{when}")
+        when = f"; the most recent change was at {time_text(last_ms)}" if last_ms else ""
+        note(f"restored the latest state in the archive{when}")
     if len(config.initial_members()) > 1:
-        # Name the exact restore point, because a live archive's end, recent times and highest revision keep changing.
+        # Print the exact restore point, because a live archive keeps changing. Its last entry and highest revision
+        # advance, and a recent timestamp may later resolve to a different entry.
         same = f"--cluster {exact_name(archive)} --to-entry {point.index}"
         same += "" if point.revision is None else f" --to-revision {point.revision}"
         same += f" --bump-revision {repeated_bump(revision, bump, above)}" if is_above else ""
         instead = " and --above-archive" if is_above else ""
         note(
-            f"restore the other members with these options, in place of their point{instead}: {same}"
+            f"when you restore the other members, replace any restore point options{instead} with: {same}"
         )
     click.echo(
-        f"Restored revision {revision} into {config.data_dir}: member {config.member_id():x} of the new cluster "
-        f"{config.cluster_id():x}\n{how_to_start(config, with_token=True)}",
+        f"Restored revision {revision} into {config.data_dir} as member {config.member_id():x} of the new "
+        f"cluster {config.cluster_id():x}\n{how_to_start(config, with_token=True)}",
         nl=False,
     )
 
 
 def _to_restore(source: Source, *, is_above: bool) -> tuple[StoredArchive, Revision]:
-    """Return the selected archive, and the revision that the restored cluster's bumped revision must exceed."""
+    """Return the selected archive and the revision that the restored cluster must exceed after the bump."""
     from zetcd.backup import catalog  # noqa: PLC0415
 
     there = catalog.archives_in(source.store("--from"), source.keys())

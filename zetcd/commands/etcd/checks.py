@@ -1,4 +1,4 @@
-"""Refuses contradictory flags, with the same messages and in the same order as etcd. It does no I/O."""
+"""Rejects conflicting flags with the same messages and in the same order as etcd. Performs no I/O."""
 
 from __future__ import annotations
 
@@ -24,9 +24,9 @@ LOG_LEVELS: Final = {
     "panic": "error",
     "fatal": "error",
 }
-#: The alternative flags for locating the other members.
+#: The mutually exclusive flags that specify how to find the other members.
 _BOOTSTRAP: Final = ("initial-cluster", "discovery", "discovery-endpoints", "discovery-srv")
-#: The flags that hold listen URLs, in the order in which etcd checks them.
+#: The flags that specify listen URLs, in the order that etcd checks them.
 _LISTENING: Final = (
     "listen-peer-urls",
     "listen-client-urls",
@@ -36,13 +36,15 @@ _LISTENING: Final = (
 
 
 def check(settings: Settings) -> None:
-    """Apply etcd's checks for every member. `check_initial_cluster` has the additional ones for a new member.
+    """Run the checks that etcd applies to every member.
+
+    See `check_initial_cluster` for the additional checks on new members.
 
     Raises:
-        LauncherError: the first problem that was found, with etcd's message.
+        LauncherError: a check failed. The error reports the first problem found, using etcd's message.
     """
     if settings.value("logger") != "zap":
-        raise LauncherError(f'unknown logger option "{settings.value("logger")}"; write zap')
+        raise LauncherError(f'unknown logger option "{settings.value("logger")}"; expected zap')
     if settings.value("log-format") not in ("json", "console"):
         raise LauncherError(
             f"unknown log format: {settings.value('log-format')}, supported values json, console"
@@ -50,7 +52,7 @@ def check(settings: Settings) -> None:
     level = str(settings.value("log-level"))
     if level.lower() not in LOG_LEVELS:
         raise LauncherError(
-            f'unrecognized level: "{level}"; write one of {", ".join(filter(None, LOG_LEVELS))}'
+            f'unrecognized level: "{level}"; expected one of {", ".join(filter(None, LOG_LEVELS))}'
         )
     if settings.value("discovery-fallback") == "proxy":
         raise LauncherError(
@@ -70,7 +72,7 @@ def check(settings: Settings) -> None:
 
 
 def urls_of(settings: Settings, name: str) -> tuple[str, ...]:
-    """Return the URLs of a flag, or of its default."""
+    """Return the URLs specified by a flag, or its default URLs if the flag is not set."""
     value = settings.value(name)
     assert isinstance(value, tuple)
     return value
@@ -143,7 +145,8 @@ def _check_timings(settings: Settings) -> None:
 def _is_advertising_forgotten(settings: Settings) -> bool:
     """Return whether ``advertise-client-urls`` is missing.
 
-    Setting ``listen-client-urls`` by flag or variable clears its default, but setting that in a file does not.
+    The default for ``advertise-client-urls`` is cleared when ``listen-client-urls`` is set by a flag or environment
+    variable, but not when it is set in a configuration file.
     """
     if not urls_of(settings, "advertise-client-urls"):
         return True
@@ -189,11 +192,11 @@ def _quoted(texts: tuple[str, ...]) -> str:
     return "[" + " ".join(f'"{each}"' for each in texts) + "]"
 
 
-# --- who founds the cluster -------------------------------------------------------------------
+# --- initial cluster --------------------------------------------------------------------------
 
 
 def initial_cluster_of(settings: Settings) -> str:
-    """Return the initial cluster: the configured one, or else this member alone."""
+    """Return the configured initial cluster, defaulting to a cluster that contains only this member."""
     name, text = settings.value("name"), str(settings.value("initial-cluster"))
     if settings.is_set("initial-cluster") or name == "default":
         return text
@@ -201,7 +204,7 @@ def initial_cluster_of(settings: Settings) -> str:
 
 
 def check_initial_cluster(settings: Settings) -> None:
-    """Refuse an initial cluster that omits this member, or lists it with URLs that it does not advertise."""
+    """Check that the initial cluster includes this member, with peer URLs that match the advertised ones."""
     name, text = str(settings.value("name")), initial_cluster_of(settings)
     try:
         members = parse_initial_cluster(text)

@@ -1,4 +1,4 @@
-"""Defines the subcommand `zetcd etcd`, whose implementation is imported only when it runs."""
+"""Defines the `zetcd etcd` subcommand, whose implementation is imported lazily."""
 
 from __future__ import annotations
 
@@ -19,10 +19,14 @@ class _Unparsed(click.Command):
 
 
 @click.command(
-    "etcd", cls=_Unparsed, add_help_option=False, short_help="Run one node with etcd's flags."
+    "etcd", cls=_Unparsed, add_help_option=False, short_help="Run a node using etcd's flags."
 )
 def etcd_command(arguments: tuple[str, ...]) -> None:
-    """Run one node with etcd's flags, variables or YAML file, until SIGTERM or SIGINT."""
+    """Run a node using etcd's configuration options.
+
+    The node accepts etcd's flags, environment variables or YAML configuration file, and runs until it receives SIGTERM
+    or SIGINT.
+    """
     import_structlog_without_rich()
     from zetcd.commands.etcd.running import run_as_etcd  # noqa: PLC0415 - `zetcd --help` answers at once
 

@@ -1,7 +1,7 @@
-"""Parses a command line as Go's flag package does, and reads etcd's environment variables. It does no I/O.
+"""Parses a command line the way Go's flag package does, and reads etcd's environment variables. Performs no I/O.
 
-A flag has one or two dashes, and is written as ``--flag=value`` or ``--flag value``. A boolean flag takes a value
-only after an equals sign. Parsing stops at ``--``, or at the first argument that is not a flag.
+A flag starts with one or two dashes and is written as ``--flag=value`` or ``--flag value``. Boolean flags accept a
+value only in the first form. Parsing stops at ``--`` or at the first argument that is not a flag.
 """
 
 from __future__ import annotations
@@ -14,26 +14,30 @@ from zetcd.commands.etcd.settings import LauncherError, Settings
 from zetcd.commands.etcd.values import Value, parse, parse_bool
 
 PREFIX: Final = "ETCD_"
-#: Variables that etcd and its tools read, but that do not correspond to flags.
+#: Environment variables that are read by etcd and its tools but have no corresponding flag.
 _NO_FLAGS: Final = ("ETCD_UNSUPPORTED_ARCH", "ETCD_VERIFY")
-#: Flags that cannot be set by a variable. Container images use ``ETCD_VERSION`` to record their etcd version.
+#: Flags that cannot be set through the environment. Container images use ``ETCD_VERSION`` to record which etcd version
+#: they contain.
 _NO_VARIABLES: Final = ("version",)
 
 
 class UsageError(Exception):
-    """An invalid command line. The message and the usage are printed to stderr, and the exit code is 2."""
+    """Raised when the command line is invalid.
+
+    The program prints the error and the usage text to stderr, and exits with code 2.
+    """
 
 
 class HelpWanted(Exception):
-    """The user asked for help."""
+    """Raised when the user requests the help text."""
 
 
 def read_command_line(arguments: Sequence[str]) -> tuple[Settings, tuple[str, ...]]:
-    """Return the flags that are set, and the positional arguments.
+    """Parse the command line, and return the specified flags and the positional arguments.
 
     Raises:
-        UsageError: a flag is unknown, or its value is invalid.
-        HelpWanted: ``--help`` or ``-h``.
+        UsageError: a flag is unknown or has an invalid value.
+        HelpWanted: ``--help`` or ``-h`` was specified.
     """
     settings = Settings()
     rest = list(arguments)
@@ -88,7 +92,7 @@ def variable_of(flag: str) -> str:
 
 
 class Shadowed(LauncherError):
-    """A setting is given both as a flag and as an environment variable."""
+    """Raised when a setting is specified both as a flag and as an environment variable."""
 
     def __init__(self, variable: str) -> None:
         super().__init__(
@@ -99,10 +103,10 @@ class Shadowed(LauncherError):
 
 
 def add_environment(settings: Settings, environment: Mapping[str, str]) -> dict[str, str]:
-    """Add the settings from the environment to those from the command line; return the variables that were used.
+    """Merge environment variables into the command-line settings, and return the variables that were used.
 
-    A variable's name is ``ETCD_`` followed by the flag's name in upper case, with underscores. Setting both a flag and
-    its variable is a fatal error, because one of them must be a mistake.
+    Each variable is named ``ETCD_`` followed by the flag name in uppercase, with dashes replaced by underscores.
+    Setting both a flag and its variable is a fatal error, because one of them must be a mistake.
 
     Raises:
         LauncherError: a value is invalid, or the same setting was also given as a flag.
@@ -130,7 +134,7 @@ def _flags_by_variable() -> dict[str, str]:
 
 
 def unrecognized(environment: Mapping[str, str]) -> tuple[str, ...]:
-    """Return the variables that look like etcd's but match none of its flags."""
+    """Return the environment variables that have etcd's prefix but do not correspond to any flag."""
     known = _flags_by_variable()
     return tuple(
         sorted(

@@ -1,6 +1,6 @@
-"""Reads etcd's YAML configuration file, where durations are nanoseconds and TLS settings are nested maps.
+"""Reads etcd's YAML configuration file. In this format, durations are in nanoseconds and TLS settings are nested maps.
 
-Keys are case-insensitive. An unknown key is ignored with a warning, whereas etcd ignores it silently.
+Keys are case-insensitive. Unknown keys are ignored with a warning, whereas etcd ignores them silently.
 """
 
 from __future__ import annotations
@@ -15,15 +15,15 @@ from zetcd.commands.etcd.flags import ACCEPTED, LISTS, Flag, Kind
 from zetcd.commands.etcd.settings import LauncherError, Settings
 from zetcd.commands.etcd.values import Value, parse, seconds_of_nanoseconds
 
-#: The TLS sections of the file, each with the prefix of the equivalent flags.
+#: Maps each TLS section of the file to the prefix used by the equivalent flags.
 _SECURITY: Final = {"client-transport-security": "", "peer-transport-security": "peer-"}
-#: Keys of the TLS sections whose flags have different names, for clients and for peers.
+#: Maps keys in the TLS sections to their client and peer flags, in cases where the names differ.
 _SECURITY_FLAGS: Final = {
     "allowed-cn": ("client-cert-allowed-cn", "peer-cert-allowed-cn"),
     "allowed-hostname": ("client-cert-allowed-hostname", "peer-cert-allowed-hostname"),
     "skip-client-san-verification": ("", "peer-skip-client-san-verification"),
 }
-#: The flag for each key of the other nested sections.
+#: Maps the keys in nested sections other than the TLS sections to the equivalent flags.
 _NESTED: Final = {
     "socket-options": {
         "reuse-port": "socket-reuse-port",
@@ -31,13 +31,14 @@ _NESTED: Final = {
     },
     "discovery-config": {"token": "discovery-token"},
 }
-#: The only key in the file whose name differs from its flag's name.
+#: The only configuration file key that is spelled differently from its flag.
 _RENAMED: Final = {
     "experimental-snapshot-catch-up-entries": "experimental-snapshot-catchup-entries"
 }
-#: Flags that etcd ignores in a configuration file, even if its sample file lists them.
+#: Flags that etcd ignores in a configuration file, even when they appear in its sample configuration.
 _FLAGS_ONLY: Final = ("config-file", "discovery-fallback", "version")
-#: The allowed common names of client certificates. This setting exists only in the file, and has no flag.
+#: The setting that lists the common names allowed in client certificates. It is available only in the configuration
+#: file and has no equivalent flag.
 ALLOWED_CN: Final = "client-cert-allowed-cn"
 _DATE: Final = "tag:yaml.org,2002:timestamp"
 _VALUE: Final = "tag:yaml.org,2002:value"
@@ -45,7 +46,7 @@ _FLOAT: Final = "tag:yaml.org,2002:float"
 
 
 def read_config_file(path: str, text: str) -> Settings:
-    """Return the flags that a file sets.
+    """Parse a configuration file, and return its settings as flag values.
 
     Raises:
         LauncherError: the file is not valid YAML, or a value is of the wrong type.
@@ -57,10 +58,12 @@ def read_config_file(path: str, text: str) -> Settings:
     if content is None:
         content = {}
     if not isinstance(content, dict):
-        raise LauncherError("error unmarshaling JSON: the file must hold one map of settings")
+        raise LauncherError(
+            "error unmarshaling JSON: the file must contain a single map of settings"
+        )
     settings = Settings(file=path)
     if has_more:
-        settings.warnings.append(f"only the first document in {path} is used")
+        settings.warnings.append(f"only the first YAML document in {path} will be used")
     for key, value in content.items():
         _take(settings, str(key), value)
     return settings
@@ -112,17 +115,17 @@ def _set(settings: Settings, name: str, key: str, value: object) -> None:
         return
     flag = ACCEPTED.get(name)
     if flag is None or name in _FLAGS_ONLY:
-        settings.warnings.append(f'unknown key "{key}" in {settings.file} is ignored')
+        settings.warnings.append(f'ignoring unknown key "{key}" in {settings.file}')
         return
     settings.given[name] = _value(flag, key, value)
 
 
 def _value(flag: Flag, key: str, value: object) -> Value:
-    """Convert a YAML value to a flag's value. It must have the type that etcd's decoder expects."""
+    """Convert a YAML value to a flag value. The YAML value must have the type that etcd's decoder expects."""
     if isinstance(value, str) and flag.kind not in (Kind.STRING, *LISTS):
         value = go_scalar(value)
     if value is False and "off" in flag.choices:
-        # YAML reads a bare off as false.
+        # YAML parses an unquoted "off" as false.
         return "off"
     if isinstance(value, bool):
         if flag.kind is not Kind.BOOL:
@@ -173,22 +176,25 @@ def _mismatch(key: str, found: str, flag: Flag) -> LauncherError:
     )
 
 
-# --- YAML as etcd's decoder reads it: PyYAML alone refuses some of what etcd takes ----------------
+# --- etcd-compatible YAML parsing (PyYAML rejects some input that etcd accepts) -------------------
 
 
 class _Loader(yaml.SafeLoader):
-    """A YAML loader for plain values. Dates stay strings, 1e4 is a number, and tabs may precede a value."""
+    """A YAML loader for plain values that follows etcd's rules.
+
+    Dates remain strings, 1e4 is parsed as a number, and tabs are allowed before a value.
+    """
 
     def scan_to_next_token(self) -> None:
-        """Skip to the next token, also past tabs."""
+        """Advance to the next token, skipping tabs as well as spaces."""
         super().scan_to_next_token()
-        # Do not skip a tab where a key may begin, because it would be indentation there.
+        # Do not skip a tab at a position where a key could start, because it would count as indentation.
         while self.peek() == "\t" and (self.flow_level or not self.allow_simple_key):
             self.forward()
             super().scan_to_next_token()
 
 
-# Go's YAML decoder has no base-60 numbers, and gives "=" no special meaning.
+# Go's YAML decoder does not support base-60 numbers and does not treat "=" specially.
 _Loader.yaml_implicit_resolvers = {
     first: [
         (tag, re.compile(f"(?!.*:){pattern.pattern}", pattern.flags))
@@ -201,7 +207,7 @@ _Loader.add_implicit_resolver(_FLOAT, re.compile(r"[-+]?[0-9]+[eE][-+]?[0-9]+$")
 
 
 def _untagged(loader: _Loader, _tag: str, node: yaml.Node) -> object:
-    """Ignore an unknown tag, as Go does."""
+    """Ignore an unknown YAML tag, as Go's decoder does."""
     if isinstance(node, yaml.MappingNode):
         return loader.construct_mapping(node, deep=True)
     if isinstance(node, yaml.SequenceNode):
@@ -213,7 +219,7 @@ _Loader.add_multi_constructor("!", _untagged)
 
 
 def go_scalar(text: str) -> bool | int | float | str:
-    """Convert a string that Go, unlike PyYAML, reads as a boolean or number. Other strings are unchanged."""
+    """Convert a string that Go parses as a boolean or number but PyYAML does not. Return any other string unchanged."""
     if text in ("y", "Y", "n", "N"):
         return text in ("y", "Y")
     if re.fullmatch(r"[-+]?0[oO][0-7]{1,30}", text):
@@ -224,7 +230,7 @@ def go_scalar(text: str) -> bool | int | float | str:
 
 
 def load_yaml(text: str) -> tuple[object, bool]:
-    """Return the first YAML document's content, and whether there are more documents (etcd ignores them).
+    """Return the content of the first YAML document and whether more documents follow. etcd ignores all but the first.
 
     Raises:
         ValueError: the content is not valid YAML. The message is a single line.

@@ -1,8 +1,8 @@
-"""The table of etcd's flags, with each flag's type and how zetcd treats it.
+"""Lists etcd's flags, along with each flag's type and how zetcd handles it.
 
-A flag that is set to etcd's default never causes a warning or an error. An unsupported flag is refused if ignoring
-it would be dangerous, for example if it would weaken security or select a different cluster. ``python -m tools``
-generates `docs/etcd-flags.md` from this table.
+Setting a flag to etcd's default value never causes a warning or an error. An unsupported flag is rejected if ignoring
+it would be dangerous, for example because that would weaken security or select a different cluster. ``python -m tools``
+generates `docs/etcd-flags.md` from the flag table.
 """
 
 from __future__ import annotations
@@ -17,28 +17,28 @@ class Kind(Enum):
 
     STRING = "text"
     BOOL = "true or false"
-    #: Go's int, int64, uint and uint32.
+    #: The integer kinds correspond to Go's int, int64, uint and uint32 types.
     INT = "number"
     UINT = "number, not negative"
     UINT32 = "number below 2^32"
     DURATION = "duration"
-    #: A comma-separated list of URLs, which are validated.
+    #: A comma-separated list of URLs, each of which is validated.
     URLS = "URLs"
-    #: Comma-separated peer URLs. They may use the tcp scheme if the cluster was bootstrapped from a zetcd
+    #: A comma-separated list of peer URLs. The tcp scheme is allowed if the cluster was bootstrapped from a zetcd
     #: configuration.
     PEER_URLS = "URLs of members"
     #: A comma-separated list of strings.
     STRINGS = "texts"
 
 
-#: The flag for zetcd's own settings.
+#: The name of the flag used to pass zetcd-specific settings.
 OWN_SETTINGS: Final = "zetcd-set"
-#: The kinds of flag whose values are tuples of strings.
+#: The flag types whose values are tuples of strings.
 LISTS: Final = (Kind.URLS, Kind.PEER_URLS, Kind.STRINGS)
 
 
 class Treatment(Enum):
-    """What zetcd does about a flag."""
+    """How zetcd handles an etcd flag."""
 
     ACTED_ON = "acted on"
     IGNORED = "ignored with a warning"
@@ -47,23 +47,23 @@ class Treatment(Enum):
 
 @dataclass(frozen=True, slots=True)
 class Flag:
-    """One flag of etcd 3.6."""
+    """Describes an etcd 3.6 flag."""
 
     name: str
     kind: Kind
-    #: etcd's default value, as text.
+    #: The default value in etcd, as a string.
     default: str
     section: str
     treatment: Treatment
-    #: The zetcd setting that takes the value unchanged; empty if `translation` handles the flag specially.
+    #: The zetcd setting that this flag maps to directly, or "" if `translation` handles the flag as a special case.
     key: str = ""
-    #: How zetcd uses the flag, or why it ignores or refuses it.
+    #: Explains how zetcd uses the flag, or why the flag is ignored or rejected.
     note: str = ""
     choices: tuple[str, ...] = ()
 
 
 class _Table:
-    """Collects the flags of one section."""
+    """Collects flag definitions, one section at a time."""
 
     def __init__(self) -> None:
         self.flags: list[Flag] = []
@@ -101,9 +101,11 @@ class _Table:
 _STRING, _BOOL, _INT, _UINT = Kind.STRING, Kind.BOOL, Kind.INT, Kind.UINT
 _DURATION, _URLS, _STRINGS = Kind.DURATION, Kind.URLS, Kind.STRINGS
 
-_NO_DISCOVERY: Final = "zetcd uses no discovery service, so the members would not find each other"
-_NO_BBOLT: Final = "only for bbolt; zetcd keeps its store in LMDB"
-_NO_TRACING: Final = "zetcd has no tracing"
+_NO_DISCOVERY: Final = (
+    "zetcd does not support discovery, so the members would be unable to find each other"
+)
+_NO_BBOLT: Final = "this flag applies only to bbolt, and zetcd stores its data in LMDB"
+_NO_TRACING: Final = "zetcd does not support tracing"
 _CLIENT: Final = "client-transport-security."
 _PEER: Final = "peer-transport-security."
 
@@ -111,14 +113,22 @@ _PEER: Final = "peer-transport-security."
 def _member(table: _Table) -> None:
     table.section = "Member"
     table.acted("name", _STRING, "default")
-    table.acted("data-dir", _STRING, note="NAME.etcd unless it is set")
+    table.acted("data-dir", _STRING, note="defaults to NAME.etcd")
     table.acted("wal-dir", _STRING)
     table.acted("snapshot-count", _UINT, "10000")
     table.acted("snapshot-catchup-entries", _UINT, "5000")
     table.ignored(
-        "max-snapshots", _UINT, "5", "use [snapshot] checkpoints-kept in zetcd's configuration file"
+        "max-snapshots",
+        _UINT,
+        "5",
+        "use [snapshot] checkpoints-kept in zetcd's configuration file instead",
     )
-    table.ignored("max-wals", _UINT, "5", "log files are removed once checkpoints cover them")
+    table.ignored(
+        "max-wals",
+        _UINT,
+        "5",
+        "write-ahead log files are removed once they are covered by checkpoints",
+    )
     table.acted("heartbeat-interval", _UINT, "100")
     table.acted("election-timeout", _UINT, "1000")
     table.acted("initial-election-tick-advance", _BOOL, "true")
@@ -126,30 +136,39 @@ def _member(table: _Table) -> None:
         "listen-peer-urls",
         Kind.PEER_URLS,
         "http://localhost:2380",
-        note="members speak ZeroMQ, with https over TLS; all members of a cluster must be zetcd",
+        note="members communicate over ZeroMQ, using TLS for https URLs; every member of the cluster must "
+        "run zetcd",
     )
     table.acted("listen-client-urls", _URLS, "http://localhost:2379")
     table.acted("listen-client-http-urls", _URLS)
     table.acted("listen-metrics-urls", _URLS)
     table.acted("max-txn-ops", _UINT, "128")
-    table.acted("max-request-bytes", _UINT, "1572864", note="at most 32 MiB")
+    table.acted("max-request-bytes", _UINT, "1572864", note="must be at most 32 MiB")
     table.acted("max-concurrent-streams", Kind.UINT32, "4294967295")
     table.acted("grpc-keepalive-min-time", _DURATION, "5s")
     table.acted("grpc-keepalive-interval", _DURATION, "2h0m0s")
     table.acted("grpc-keepalive-timeout", _DURATION, "20s")
-    table.ignored("socket-reuse-port", _BOOL, "false", "one member per port")
-    table.ignored("socket-reuse-address", _BOOL, "false", "listeners always have SO_REUSEADDR")
+    table.ignored("socket-reuse-port", _BOOL, "false", "members cannot share a port")
+    table.ignored("socket-reuse-address", _BOOL, "false", "listeners always use SO_REUSEADDR")
     table.ignored(
-        "raft-read-timeout", _DURATION, "5s", "heartbeats detect a dead connection within 3 s"
+        "raft-read-timeout",
+        _DURATION,
+        "5s",
+        "dead connections are detected by heartbeats within 3 s",
     )
     table.ignored(
-        "raft-write-timeout", _DURATION, "5s", "heartbeats detect a dead connection within 3 s"
+        "raft-write-timeout",
+        _DURATION,
+        "5s",
+        "dead connections are detected by heartbeats within 3 s",
     )
     table.acted("quota-backend-bytes", _INT, "0")
     table.ignored("backend-bbolt-freelist-type", _STRING, "map", _NO_BBOLT)
     table.ignored("backend-batch-interval", _DURATION, "0s", _NO_BBOLT)
     table.ignored("backend-batch-limit", _INT, "0", _NO_BBOLT)
-    table.ignored("memory-mlock", _BOOL, "false", "pages may be swapped out")
+    table.ignored(
+        "memory-mlock", _BOOL, "false", "memory is not locked, so pages may be swapped out"
+    )
     table.acted("max-learners", _INT, "1")
 
 
@@ -175,18 +194,18 @@ def _clustering(table: _Table) -> None:
         ("discovery-keepalive-time", "2s"),
         ("discovery-keepalive-timeout", "6s"),
     ):
-        table.ignored(name, _DURATION, default, "zetcd uses no discovery service")
-    table.ignored("discovery-insecure-transport", _BOOL, "true", "zetcd uses no discovery service")
+        table.ignored(name, _DURATION, default, "zetcd does not support discovery")
+    table.ignored("discovery-insecure-transport", _BOOL, "true", "zetcd does not support discovery")
     table.ignored(
-        "discovery-insecure-skip-tls-verify", _BOOL, "false", "zetcd uses no discovery service"
+        "discovery-insecure-skip-tls-verify", _BOOL, "false", "zetcd does not support discovery"
     )
     for name in ("cert", "key", "cacert", "user", "password"):
-        table.ignored(f"discovery-{name}", _STRING, "", "zetcd uses no discovery service")
+        table.ignored(f"discovery-{name}", _STRING, "", "zetcd does not support discovery")
     table.refused(
         "discovery-fallback",
         _STRING,
         "exit",
-        "there is no v2 proxy; in a configuration file the key is ignored, with a warning",
+        "zetcd does not have a v2 proxy; in a configuration file, this key is ignored with a warning",
         choices=("exit", "proxy"),
     )
     table.acted("strict-reconfig-check", _BOOL, "true")
@@ -197,7 +216,7 @@ def _clustering(table: _Table) -> None:
         "v2-deprecation",
         _STRING,
         "write-only",
-        "there is no v2 store",
+        "zetcd does not have a v2 store",
         choices=("write-only", "write-only-drop-data", "gone"),
     )
 
@@ -205,14 +224,14 @@ def _clustering(table: _Table) -> None:
 def _security(table: _Table) -> None:
     table.section = "Security"
     for name in ("cert-file", "key-file"):
-        table.acted(name, _STRING, key=_CLIENT + name, note="read again when the file changes")
+        table.acted(name, _STRING, key=_CLIENT + name, note="the file is reloaded when it changes")
     for name in ("client-cert-file", "client-key-file"):
-        table.ignored(name, _STRING, "", "zetcd makes no connection to its own client port")
+        table.ignored(name, _STRING, "", "zetcd never connects to its own client port")
     table.acted(
         "trusted-ca-file",
         _STRING,
         key=_CLIENT + "trusted-ca-file",
-        note="clients need a certificate",
+        note="if set, clients must present a certificate",
     )
     table.acted("client-crl-file", _STRING, key=_CLIENT + "client-crl-file")
     table.acted("client-cert-auth", _BOOL, "false", key=_CLIENT + "client-cert-auth")
@@ -220,13 +239,13 @@ def _security(table: _Table) -> None:
     table.acted("auto-tls", _BOOL, "false", key=_CLIENT + "auto-tls")
     for name in ("cert-file", "key-file", "client-cert-file", "client-key-file"):
         table.acted(
-            f"peer-{name}", _STRING, key=_PEER + name, note="read again when the file changes"
+            f"peer-{name}", _STRING, key=_PEER + name, note="the file is reloaded when it changes"
         )
     table.acted(
         "peer-trusted-ca-file",
         _STRING,
         key=_PEER + "trusted-ca-file",
-        note="members need a certificate",
+        note="if set, peers must present a certificate",
     )
     table.acted("peer-crl-file", _STRING, key=_PEER + "client-crl-file")
     for name in ("client-cert-auth", "auto-tls", "skip-client-san-verification"):
@@ -237,7 +256,8 @@ def _security(table: _Table) -> None:
     table.acted(
         "cipher-suites",
         _STRINGS,
-        note="Go's names; up to TLS 1.2. Those with RC4 and 3DES are ignored, with a warning",
+        note="accepts Go's cipher suite names and applies to TLS versions up to 1.2. RC4 and 3DES suites "
+        "are ignored with a warning",
     )
     table.acted("tls-min-version", _STRING, "TLS1.2")
     table.acted("tls-max-version", _STRING)
@@ -245,7 +265,10 @@ def _security(table: _Table) -> None:
     table.acted("host-whitelist", _STRINGS, "*")
     table.section = "Auth"
     table.acted(
-        "auth-token", _STRING, "simple", note="key files are read again; pub-key may hold several"
+        "auth-token",
+        _STRING,
+        "simple",
+        note="key files are reloaded automatically; the pub-key file can contain multiple keys",
     )
     table.acted("bcrypt-cost", _UINT, "10")
     table.acted("auth-token-ttl", _UINT, "300", note="0 = 300")
@@ -254,21 +277,25 @@ def _security(table: _Table) -> None:
 def _observation(table: _Table) -> None:
     table.section = "Profiling and monitoring"
     table.acted(
-        "enable-pprof", _BOOL, "false", note="/debug/pprof explains how to profile a process"
+        "enable-pprof",
+        _BOOL,
+        "false",
+        note="/debug/pprof serves instructions for profiling a process",
     )
-    table.acted("metrics", _STRING, "basic", note="basic or extensive")
+    table.acted("metrics", _STRING, "basic", note="must be basic or extensive")
     table.ignored("enable-distributed-tracing", _BOOL, "false", _NO_TRACING)
     table.ignored("distributed-tracing-address", _STRING, "localhost:4317", _NO_TRACING)
     table.ignored("distributed-tracing-service-name", _STRING, "etcd", _NO_TRACING)
     table.ignored("distributed-tracing-instance-id", _STRING, "", _NO_TRACING)
     table.ignored("distributed-tracing-sampling-rate", _INT, "0", _NO_TRACING)
     table.section = "Logging"
-    table.acted("logger", _STRING, "zap", note="only zap")
+    table.acted("logger", _STRING, "zap", note="only zap is supported")
     table.acted(
         "log-outputs",
         _STRINGS,
         "default",
-        note="default, stderr, stdout, or files; systemd/journal means stderr, which systemd records",
+        note="accepts default, stderr, stdout or file paths; systemd/journal is treated as stderr, which "
+        "systemd captures",
     )
     table.acted("log-level", _STRING, "info")
     table.acted("log-format", _STRING, "json")
@@ -291,22 +318,28 @@ def _observation(table: _Table) -> None:
 def _rest(table: _Table) -> None:
     table.section = "Gateway"
     table.acted("enable-grpc-gateway", _BOOL, "true")
-    table.section = "Integrity, compaction and the rest"
-    table.acted("corrupt-check-time", _DURATION, "0s", note="zetcd's default is one minute")
+    table.section = "Integrity, compaction and other settings"
+    table.acted("corrupt-check-time", _DURATION, "0s", note="defaults to one minute in zetcd")
     table.ignored(
         "compact-hash-check-time",
         _DURATION,
         "1m0s",
-        "corrupt-check-time compares the same hashes",
+        "use corrupt-check-time, which compares the same hashes",
     )
     table.acted("compaction-batch-limit", _INT, "0", note="0 = 1000")
     table.acted("compaction-sleep-interval", _DURATION, "0s", note="0 = 10ms")
     table.acted("watch-progress-notify-interval", _DURATION, "0s", note="0 = 10m")
     table.ignored(
-        "downgrade-check-time", _DURATION, "5s", "members report a downgrade with their health"
+        "downgrade-check-time",
+        _DURATION,
+        "5s",
+        "members include their downgrade status in their health reports",
     )
     table.ignored(
-        "bootstrap-defrag-threshold-megabytes", _UINT, "0", "a start never defragments the store"
+        "bootstrap-defrag-threshold-megabytes",
+        _UINT,
+        "0",
+        "zetcd never defragments the store at startup",
     )
     table.acted("feature-gates", _STRING, key="", note="see below")
     table.section = "Unsafe"
@@ -315,12 +348,15 @@ def _rest(table: _Table) -> None:
         _BOOL,
         "false",
         key="",
-        note="acts only once: if the flag stays set, members that are added later are not removed",
+        note="takes effect only once, so leaving the flag set does not remove members that are added later",
     )
     table.acted("unsafe-no-fsync", _BOOL, "false")
     table.section = "Other"
     table.acted(
-        "config-file", _STRING, key="", note="a YAML file; with it, flags and variables are ignored"
+        "config-file",
+        _STRING,
+        key="",
+        note="path to a YAML configuration file; if set, other flags and environment variables are ignored",
     )
     table.acted("version", _BOOL, "false", key="")
     table.acted(
@@ -328,19 +364,19 @@ def _rest(table: _Table) -> None:
         _STRING,
         "off",
         key="console",
-        note="not a flag of etcd: serves the console at /console/",
+        note="enables the console at /console/ (zetcd only)",
         choices=("off", "read", "edit"),
     )
     table.acted(
         OWN_SETTINGS,
         Kind.STRINGS,
         key="",
-        note="not a flag of etcd: sets any setting of a section in configuration.md, "
-        "as in `gateway.streams-max=5000,supervisor.drain-seconds=10`",
+        note="sets any option that belongs to a configuration section (see configuration.md), for example "
+        "`gateway.streams-max=5000,supervisor.drain-seconds=10` (zetcd only)",
     )
 
 
-#: Obsolete flags that etcd still accepts and ignores.
+#: Obsolete flags that etcd still accepts but ignores.
 LEGACY_FLAGS: Final = (
     "cluster-active-size",
     "cluster-remove-delay",
@@ -357,7 +393,7 @@ LEGACY_FLAGS: Final = (
     "vv",
 )
 
-#: Deprecated ``experimental-`` flags that were replaced by the same name without the prefix.
+#: Deprecated ``experimental-`` flags that have been renamed to drop the prefix.
 EXPERIMENTAL_FLAGS: Final = (
     "bootstrap-defrag-threshold-megabytes",
     "compact-hash-check-time",
@@ -378,7 +414,7 @@ EXPERIMENTAL_FLAGS: Final = (
     "watch-progress-notify-interval",
 )
 
-#: Deprecated ``experimental-`` flags that are a feature gate now.
+#: Deprecated ``experimental-`` flags that have been replaced by feature gates.
 EXPERIMENTAL_GATES: Final = {
     "compact-hash-check-enabled": "CompactHashCheck",
     "enable-lease-checkpoint": "LeaseCheckpoint",
@@ -390,7 +426,7 @@ EXPERIMENTAL_GATES: Final = {
 
 EXPERIMENTAL_PREFIX: Final = "experimental-"
 
-#: Flags that etcd warns about regardless of their value, with its messages.
+#: Flags that etcd warns about regardless of their value, mapped to etcd's warning messages.
 DEPRECATED: Final = {
     "max-snapshots": "--max-snapshots is deprecated in 3.6 and will be decommissioned in 3.8.",
     "v2-deprecation": "--v2-deprecation is deprecated and scheduled for removal in v3.8. "
@@ -407,7 +443,7 @@ def _build() -> dict[str, Flag]:
     return found
 
 
-#: Every flag, by name, in the order of the sections.
+#: All flags, keyed by name and ordered by section.
 FLAGS: Final = _build()
 
 
@@ -423,5 +459,5 @@ def _with_aliases() -> dict[str, Flag]:
     return flags
 
 
-#: Every name that etcd accepts, aliases included.
+#: All flag names that etcd accepts, including aliases.
 ACCEPTED: Final = _with_aliases()

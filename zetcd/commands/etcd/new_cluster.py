@@ -1,8 +1,8 @@
-"""Implements ``--force-new-cluster``, which takes effect only on the first start after it is added.
+"""Implements ``--force-new-cluster``, which takes effect only on the first start after the flag is added.
 
-etcd applies the flag on every start. If it is left in a unit file, a restart removes the members that were added since,
-and any data that only they have. zetcd therefore records in a file that the flag has been applied, and deletes that
-file on the next start without the flag.
+etcd applies the flag on every start. If the flag is left in a unit file, a restart removes any members that have since
+been added, along with any data that only they have. To prevent this, zetcd creates a marker file once the flag has been
+applied, and deletes the file the next time it starts without the flag.
 """
 
 from __future__ import annotations
@@ -24,25 +24,25 @@ _DONE: Final = Path("member") / "new-cluster-forced"
 
 
 def force_new_cluster(config: Config) -> None:
-    """Make the member the only one of its cluster, unless this flag has done so already.
+    """Make this member the sole member of its cluster, unless the flag has already been applied.
 
     Raises:
-        InvalidArgument: the directory has no member data.
-        ZetcdError, OSError: as `make_lone`.
+        InvalidArgument: the data directory does not contain any member data.
+        ZetcdError, OSError: see `make_lone`.
     """
     log = structlog.get_logger()
     if not holds_log(config.wal_dir):
         refuse_data_of_etcd(config)
         raise InvalidArgument(
-            f"--force-new-cluster needs the data of a member, and there is none in {config.data_dir} "
-            f"(log: {config.wal_dir}); correct --data-dir and --wal-dir, or remove the flag to bootstrap "
-            "an empty cluster"
+            f"--force-new-cluster requires existing member data, but none was found in {config.data_dir} (log: "
+            f"{config.wal_dir}); check --data-dir and --wal-dir, or remove the flag to bootstrap an empty cluster"
         )
     done = Path(config.data_dir) / _DONE
     if done.exists():
         log.warning(
             "--force-new-cluster has done its work and is ignored: members that were added since stay",
-            mend="remove the flag; if the majority is lost again, start once without it, then with it",
+            mend="remove the flag; if quorum is lost again, start the member once without the flag and then "
+            "restart it with the flag",
         )
         return
     made = make_lone(MemberPaths.of_config(config))
@@ -50,7 +50,7 @@ def force_new_cluster(config: Config) -> None:
         log.warning(
             "forced a new cluster: this member is the only one now, and has kept its data",
             **{"removed-members": made.removed_names(), "revision-raised-by": BUMP_REVISION},
-            mend="remove the flag, and add new members with member add",
+            mend="remove the flag, and then use member add to add new members",
         )
     files = OSFileSystem()
     files.make_directory(str(done.parent))
@@ -59,5 +59,5 @@ def force_new_cluster(config: Config) -> None:
 
 
 def forget(config: Config) -> None:
-    """Forget that the flag has run, so that it takes effect the next time it is given."""
+    """Delete the marker file, so that ``--force-new-cluster`` takes effect the next time it is specified."""
     (Path(config.data_dir) / _DONE).unlink(missing_ok=True)

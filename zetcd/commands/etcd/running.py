@@ -1,4 +1,4 @@
-"""Runs a member from etcd's arguments, and exits as etcd would."""
+"""Runs a member using etcd's command-line arguments, and exits with an etcd-compatible status."""
 
 from __future__ import annotations
 
@@ -35,28 +35,27 @@ from zetcd.config.loading import holds_log, read_text
 from zetcd.errors import ExitCode, require_asserts
 from zetcd.telemetry import log as telemetry
 
-#: etcd's exit codes.
+#: The exit codes used by etcd.
 _FAILED: Final = 1
 _USAGE: Final = 2
-#: etcd's subcommands, and what to use instead of each.
+#: Maps each etcd subcommand to a suggested alternative.
 _SUBCOMMANDS: Final = {
-    "gateway": "any TCP proxy does the same (HAProxy, nginx stream, socat): forward a port to the client "
-    "URLs of the members",
-    "grpc-proxy": "etcd's own proxy works with the members of zetcd: etcd grpc-proxy start --endpoints=URLS",
+    "gateway": "use any TCP proxy (HAProxy, nginx stream, socat) to forward a port to the members' client URLs",
+    "grpc-proxy": "use etcd's own proxy, which works with zetcd members: etcd grpc-proxy start --endpoints=URLS",
 }
-#: The pid of the init process, which the kernel does not let a signal terminate.
+#: The pid of the init process, which the kernel protects from being terminated by signals.
 _INIT_PID: Final = 1
 USAGE: Final = """\
 Usage:
 
   zetcd etcd [flags]
-    Start a member, with etcd's flags.
+    Start a member using etcd's flags.
 
   zetcd etcd --version
-    Show the versions.
+    Show version information.
 
   zetcd etcd -h | --help
-    Show what each flag does here.
+    Show how zetcd handles each flag.
 
   zetcd etcd --config-file
     Path to the server configuration file. Note that if a configuration file is provided, other
@@ -72,7 +71,7 @@ _SHORT: Final = {
 
 
 def run_as_etcd(arguments: Sequence[str], environment: Mapping[str, str]) -> NoReturn:
-    """Run as etcd would with these arguments and environment variables, and then exit the process."""
+    """Emulate the etcd command with the given arguments and environment, and then exit the process."""
     require_asserts()
     if arguments and arguments[0] in _SUBCOMMANDS:
         _print_error(f"zetcd etcd {arguments[0]} is not implemented; {_SUBCOMMANDS[arguments[0]]}")
@@ -97,9 +96,9 @@ def run_as_etcd(arguments: Sequence[str], environment: Mapping[str, str]) -> NoR
 def _configure(
     settings: Settings, rest: Sequence[str], environment: Mapping[str, str]
 ) -> tuple[Config, bool]:
-    """Return the configuration, and whether a new cluster is forced.
+    """Return the configuration and whether ``--force-new-cluster`` is set.
 
-    If the flags are invalid, the process exits as etcd would.
+    If the flags are invalid, exit with the same status as etcd.
     """
     log = telemetry.get_logger()
     try:
@@ -139,7 +138,8 @@ def _configure(
 def _default_data_dir(name: str) -> str:
     """Return the default data directory.
 
-    This is etcd's default, unless only the default directory of zetcdutl and ``zetcd supervise`` exists.
+    Prefer etcd's default directory. If it does not exist, but the default directory for zetcdutl and
+    ``zetcd supervise`` does, use that one instead.
     """
     own = f"{name}.zetcd"
     return own if holds_log(f"{own}/wal") and not Path(f"{name}.etcd").exists() else f"{name}.etcd"
@@ -148,7 +148,7 @@ def _default_data_dir(name: str) -> str:
 def _with_all_sources(
     settings: Settings, rest: Sequence[str], environment: Mapping[str, str]
 ) -> Settings:
-    """Return the settings from the configuration file, or else from the flags and the environment."""
+    """Load the settings from the configuration file, if any, or otherwise from flags and the environment."""
     log = telemetry.get_logger()
     if rest:
         raise LauncherError(f'"{rest[0]}" is not a valid flag')
@@ -157,7 +157,7 @@ def _with_all_sources(
         try:
             text = read_text(Path(str(file)))
         except ValueError as error:
-            raise LauncherError(f"{file}: {error}; save it as UTF-8") from error
+            raise LauncherError(f"{file}: {error}; save the file as UTF-8") from error
         found = read_config_file(str(file), text)
         log.info(
             "loaded server configuration, other configuration command line flags and environment "
@@ -176,7 +176,7 @@ def _with_all_sources(
 
 
 def _run(config: Config, environment: Mapping[str, str], *, is_forced: bool) -> NoReturn:
-    # Imported late, so that help and usage errors appear quickly.
+    # Import these lazily, so that help and usage errors are printed quickly.
     from zetcd.commands.etcd.new_cluster import force_new_cluster, forget  # noqa: PLC0415
     from zetcd.commands.supervise import run_node  # noqa: PLC0415
 
@@ -193,7 +193,7 @@ def _run(config: Config, environment: Mapping[str, str], *, is_forced: bool) -> 
     if ending.code is not ExitCode.OK:
         sys.exit(_FAILED)
     if ending.signal is not None and os.getpid() != _INIT_PID:
-        # Like etcd, die from the signal, so that the parent process sees it in the exit status.
+        # Re-raise the signal, as etcd does, so that the parent process sees it in the exit status.
         signal.signal(ending.signal, signal.SIG_DFL)
         os.kill(os.getpid(), ending.signal)
     sys.exit(ExitCode.OK)
@@ -214,7 +214,7 @@ def _print_error(text: str) -> None:
 
 
 def help_text() -> str:
-    """Return the help text, which says how zetcd treats each flag."""
+    """Return the help text, which describes how zetcd handles each flag."""
     lines: list[str] = []
     section = ""
     for flag in FLAGS.values():
@@ -230,7 +230,7 @@ def help_text() -> str:
                 initial_indent="    ",
                 subsequent_indent="    ",
             )
-    lines += ["", "Accepted without effect, as in etcd:"]
+    lines += ["", "Accepted but ignored, as in etcd:"]
     lines += textwrap.wrap(
         ", ".join(f"--{name}" for name in LEGACY_FLAGS),
         _COLUMNS,

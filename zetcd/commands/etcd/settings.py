@@ -1,7 +1,7 @@
-"""Holds the user's settings from flags, environment variables or a file. It does no I/O.
+"""Holds the settings read from flags, environment variables or a file. This module performs no I/O.
 
-Settings have the current names of etcd's flags. An ``experimental-`` flag is recorded under the name that replaced it,
-or as a feature gate.
+Settings are identified by etcd's current flag names. An ``experimental-`` flag maps to the flag or feature gate that
+replaced it.
 """
 
 from __future__ import annotations
@@ -19,22 +19,22 @@ from zetcd.commands.etcd.values import Value, default_of
 
 
 class LauncherError(Exception):
-    """The settings are invalid. The message is etcd's where etcd has one."""
+    """Raised when the settings are invalid. Uses etcd's error message if there is an equivalent."""
 
 
 @dataclass(slots=True)
 class Settings:
-    """The flags that were set, in the order in which they were given."""
+    """The flags that were set explicitly, in the order they were specified."""
 
-    #: The values, keyed by the flag name that the user wrote, which may be an alias.
+    #: The flag values, keyed by name as specified by the user. A name may be an alias.
     given: dict[str, Value] = field(default_factory=dict)
-    #: The YAML file that the settings came from; empty for the command line and environment.
+    #: The YAML file that the settings were read from, or empty if they came from flags and environment variables.
     file: str = ""
-    #: Warnings about the settings, for the log.
+    #: Warnings to log about the settings.
     warnings: list[str] = field(default_factory=list)
 
     def values(self) -> dict[str, Value]:
-        """Return the flags that were set, under their current names instead of deprecated aliases.
+        """Return the flags that were set, with deprecated aliases replaced by their current names.
 
         Raises:
             LauncherError: a flag and its deprecated alias are both set.
@@ -52,7 +52,7 @@ class Settings:
         return values
 
     def value(self, name: str) -> Value:
-        """Return what a flag is set to, or etcd's default."""
+        """Return the value of a flag, or etcd's default if it is not set."""
         values = self.values()
         return values[name] if name in values else default_of(FLAGS[name])
 

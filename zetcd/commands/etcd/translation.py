@@ -1,4 +1,4 @@
-"""Translates etcd's settings into a zetcd configuration. It does no I/O."""
+"""Translates etcd settings into a zetcd configuration. This module performs no I/O."""
 
 from __future__ import annotations
 
@@ -36,9 +36,9 @@ _ZERO_IS_DEFAULT: Final = (
     "snapshot-count",
     "watch-progress-notify-interval",
 )
-#: Flags for which etcd accepts 0, although that value would make the member useless.
+#: Flags for which etcd accepts 0, even though that value would make the member unusable.
 _ZERO_IS_A_MISTAKE: Final = ("max-request-bytes", "max-txn-ops", "self-signed-cert-validity")
-#: Flags for which an empty string is a value of its own, and does not select the default.
+#: Flags for which an empty string is a meaningful value rather than a request for the default.
 _EMPTY_IS_MEANT: Final = ("auth-token",)
 #: Flags that etcd uses only to bootstrap a cluster.
 _DISCOVERY: Final = (
@@ -49,9 +49,10 @@ _DISCOVERY: Final = (
     "discovery-srv-name",
     "discovery-token",
 )
-#: Maps etcd's special log outputs to zetcd's. The journal maps to standard error, which systemd collects.
+#: Maps etcd's special log outputs to their zetcd equivalents. Journal output goes to standard error, which systemd
+#: captures.
 _OUTPUTS: Final = {"default": "stderr", "systemd/journal": "stderr"}
-#: Flags that are always translated, because etcd's default differs from zetcd's.
+#: Flags that are translated even when they are not set, because etcd and zetcd have different defaults.
 _ALWAYS: Final = (
     "listen-peer-urls",
     "listen-client-urls",
@@ -60,42 +61,45 @@ _ALWAYS: Final = (
 )
 
 Table = dict[str, object]
-#: How zetcd behaves when each gate is enabled; empty if it behaves like etcd.
+#: For each feature gate, the reason why zetcd ignores it, or an empty string if zetcd behaves like etcd.
 GATES: Final = {
-    "AllAlpha": "turn gates on one by one",
-    "AllBeta": "turn gates on one by one",
-    "CompactHashCheck": "",  # members compare hashes of their histories anyway
-    "FastLeaseKeepAlive": "",  # renewals do not wait for apply
-    "InitialCorruptCheck": "members compare their histories while they serve, not before",
+    "AllAlpha": "enable each gate individually",
+    "AllBeta": "enable each gate individually",
+    "CompactHashCheck": "",  # members always compare history hashes
+    "FastLeaseKeepAlive": "",  # renewals never wait for the apply actor
+    "InitialCorruptCheck": "members compare their histories while serving requests, not at startup",
     "LeaseCheckpoint": "",  # always on
     "LeaseCheckpointPersist": "",  # always on
-    "PriorityRequest": "requests have no priorities",
-    "SetMemberLocalAddr": "the operating system chooses the address that a member connects from",
-    "StopGRPCServiceOnDefrag": "a member continues to serve while it defragments",
-    "TxnModeWriteWithSharedBuffer": "",  # about bbolt, and no difference to clients
+    "PriorityRequest": "zetcd does not prioritize requests",
+    "SetMemberLocalAddr": "the operating system chooses the source address for outgoing connections",
+    "StopGRPCServiceOnDefrag": "members keep serving requests during defragmentation",
+    "TxnModeWriteWithSharedBuffer": "",  # specific to bbolt and not visible to clients
 }
 
 
 @dataclass(frozen=True, slots=True)
 class Translation:
-    """The input for `zetcd.config.config_from_table`, and the messages to log about it."""
+    """A settings table for `zetcd.config.config_from_table`, along with any warnings to log."""
 
     table: Table
     warnings: tuple[str, ...]
 
 
 def translate(settings: Settings, *, has_data: bool = False) -> Translation:
-    """Translate the settings into a configuration. A member that ``has_data`` already knows its peers.
+    """Translate etcd settings into a zetcd configuration.
+
+    If ``has_data`` is true, discovery flags are ignored because the member already knows its peers.
 
     Raises:
-        LauncherError: something was asked for that would be dangerous to ignore.
+        LauncherError: a setting is unsupported and cannot be safely ignored.
     """
     values = settings.values()
     needless = [name for name in _DISCOVERY if has_data and values.get(name)]
     _refuse({name: value for name, value in values.items() if name not in needless})
     name = str(settings.value("name"))
     changed = [
-        f"--{each} is ignored: this member has data, and knows the others" for each in needless
+        f"--{each} is ignored: this member is already initialized and knows its peers"
+        for each in needless
     ]
     table: Table = {
         "data-dir": f"{name}.etcd",
@@ -121,12 +125,16 @@ def translate(settings: Settings, *, has_data: bool = False) -> Translation:
 
 
 def _assign(table: Table, assignment: str) -> None:
-    """Apply ``section.key=value``. The value is parsed as TOML, or else kept as text, and is validated later."""
+    """Apply a ``section.key=value`` assignment to the table.
+
+    The value is parsed as TOML if possible and treated as a string otherwise. Validation happens later.
+    """
     key, equals, text = (part.strip() for part in assignment.partition("="))
     section, _, inner = key.partition(".")
     if not (equals and inner and isinstance(table.get(section, {}), dict)):
         raise LauncherError(
-            f"--{OWN_SETTINGS}: {assignment!r} is not section.key=value, such as gateway.streams-max=5000"
+            f"--{OWN_SETTINGS}: expected section.key=value (for example, gateway.streams-max=5000), got "
+            f"{assignment!r}"
         )
     try:
         value = tomllib.loads(f"value = {text}")["value"]
@@ -169,9 +177,9 @@ def _ignored(settings: Settings, values: dict[str, Value]) -> list[str]:
 
 
 def _usable(flag: Flag, value: Value, warnings: list[str]) -> Value:
-    """Return the value if zetcd supports it. Otherwise warn, and return the nearest supported value."""
+    """Return the value if zetcd supports it. Otherwise, add a warning and return the closest supported value."""
     if flag.name == "metrics" and value not in ("basic", "extensive"):
-        warnings.append(f"--metrics={value} is unknown; basic is used")
+        warnings.append(f"--metrics={value} is not recognized; using basic instead")
         return "basic"
     if isinstance(value, (str, bool, tuple)):
         return value
@@ -179,16 +187,18 @@ def _usable(flag: Flag, value: Value, warnings: list[str]) -> Value:
         return 0
     rule = rule_of(flag.key)
     if not value and flag.name in _ZERO_IS_A_MISTAKE:
-        warnings.append(f"--{flag.name}=0 would refuse everything; {flag.default} is used")
+        warnings.append(
+            f"--{flag.name}=0 would cause all requests to be rejected; using {flag.default} instead"
+        )
         return default_of(flag)
     nearest = rule.nearest(value)
     if nearest != value and flag.name == "bcrypt-cost":
-        warnings.append(f"--bcrypt-cost={value} is outside bcrypt's range; {flag.default} is used")
+        warnings.append(f"--bcrypt-cost={value} is out of range; using {flag.default} instead")
         return default_of(flag)
     if nearest != value:
         show = format_duration if flag.kind is Kind.DURATION else _whole
         warnings.append(
-            f"--{flag.name}={show(value)}: zetcd takes {rule.limit()}; {show(nearest)} is used"
+            f"--{flag.name}={show(value)} is out of range (expected {rule.limit()}); using {show(nearest)} instead"
         )
     return type(value)(nearest)
 
@@ -223,18 +233,18 @@ def _at(table: Table, key: str, value: object) -> None:
     into[inner] = list(value) if isinstance(value, tuple) else value
 
 
-# --- --feature-gates, and the deprecated flags that became gates ----------------------------------
+# --- --feature-gates and the deprecated flags that it replaces ------------------------------------
 
 
 def read_gates(text: str, flags: Mapping[str, bool]) -> dict[str, bool]:
-    """Return the gates that are set.
+    """Return the feature gates that were set explicitly.
 
     Args:
-        text: the value of ``--feature-gates``: ``A=true,B=false``.
+        text: the value of ``--feature-gates``, in the form ``A=true,B=false``.
         flags: gates that were set through deprecated flags.
 
     Raises:
-        LauncherError: a gate is unknown, or set in both ways.
+        LauncherError: a gate is unknown, or is set by both ``--feature-gates`` and a deprecated flag.
     """
     gates: dict[str, bool] = {}
     for part in filter(None, (each.strip() for each in text.split(","))):

@@ -1,4 +1,7 @@
-"""Parses flag values in Go's notation, with Go's and etcd's error messages. It does no I/O."""
+"""Parses flag values using Go syntax.
+
+Error messages match those of Go and etcd. This module performs no I/O.
+"""
 
 from __future__ import annotations
 
@@ -28,7 +31,7 @@ def parse(flag: Flag, text: str) -> Value:
     """Parse ``text`` as the value of a flag.
 
     Raises:
-        ValueError: the value is invalid; the message is that of Go's flag package.
+        ValueError: the value is invalid. The message matches the one from Go's flag package.
     """
     value = _PARSERS[flag.kind](text)
     if flag.choices and value not in flag.choices:
@@ -37,7 +40,7 @@ def parse(flag: Flag, text: str) -> Value:
 
 
 def default_of(flag: Flag) -> Value:
-    """Return etcd's default as a value."""
+    """Return etcd's default value for a flag."""
     if flag.kind in LISTS and not flag.default:
         return ()
     return parse(flag, flag.default)
@@ -53,7 +56,7 @@ def parse_bool(text: str) -> bool:
 
 
 def parse_duration(text: str) -> float:
-    """Parse an optionally signed duration in Go's notation, and return it in seconds."""
+    """Parse a Go duration string with an optional sign, and return the number of seconds."""
     is_negative = text.startswith("-")
     try:
         seconds = go_text.parse_duration(text[1:] if text.startswith(("+", "-")) else text)
@@ -71,7 +74,7 @@ def _parse_integer(text: str, low: int, high: int) -> int:
     if not _INTEGER.fullmatch(text) or (low == 0 and text[:1] in "+-"):
         raise ValueError("parse error")
     try:
-        # Go reads a number with a leading zero as octal, whereas Python requires the prefix 0o.
+        # Go treats a number with a leading zero as octal, whereas Python requires a 0o prefix.
         is_octal = re.fullmatch(r"[+-]?0[0-7_]+", text) is not None
         value = int(text, 8 if is_octal else 0)
     except ValueError:
@@ -89,7 +92,7 @@ def parse_urls(text: str, schemes: Sequence[str] = CLIENT_SCHEMES) -> tuple[str,
     """Parse comma-separated URLs, sorting and deduplicating them as etcd does.
 
     Raises:
-        ValueError: a URL is invalid; the message is etcd's.
+        ValueError: a URL is invalid. The message matches etcd's.
     """
     if not text:
         return ()
@@ -100,7 +103,7 @@ def parse_urls(text: str, schemes: Sequence[str] = CLIENT_SCHEMES) -> tuple[str,
 
 
 def check_url(url: str, schemes: Sequence[str] = CLIENT_SCHEMES) -> None:
-    """Refuse a URL that is neither ``scheme://host:port`` nor the path of a socket."""
+    """Check that a URL either has the form ``scheme://host:port`` or refers to a Unix socket."""
     scheme, separator, rest = url.partition("://")
     if not separator or scheme not in schemes:
         raise ValueError(f"URL scheme must be http, https, unix, or unixs: {url}")

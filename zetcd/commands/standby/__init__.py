@@ -1,6 +1,6 @@
-"""The command lines of ``zetcd standby``; `zetcd.standby` does the work.
+"""The ``zetcd standby`` command-line interface. The underlying logic is in `zetcd.standby`.
 
-`commands` is the group, `options` what its commands share, `running` is ``run``, and `taking_over` has ``cutover``
-and ``promote``. `preparing` is ``prepare``, whose work `zetcd.setup.standby` does, and `etcd_process` reads the
-settings of a running etcd.
+`commands` defines the command group, and `options` defines the shared options. `running` implements ``run``,
+`taking_over` implements ``cutover`` and ``promote``, and `preparing` implements ``prepare`` on top of
+`zetcd.setup.standby`. `etcd_process` reads the settings of a running etcd process.
 """

@@ -1,4 +1,4 @@
-"""The group ``zetcd standby``."""
+"""The ``zetcd standby`` command group."""
 
 from __future__ import annotations
 
@@ -13,7 +13,7 @@ from zetcd.commands.standby.taking_over import cutover_command, promote_command
     name="standby", commands=[prepare_command, run_command, cutover_command, promote_command]
 )
 def standby_group() -> None:
-    """Follow an etcd or a zetcd, and take its place.
+    """Replicate an etcd or zetcd cluster and take over from it.
 
-    Run these commands on a member's machine, as the member's user or as root.
+    Run these commands on a member's host, either as root or as the user that runs the member.
     """

@@ -1,6 +1,7 @@
-"""Finds the etcd of this machine, and reads its flags, variables and configuration file as ``zetcd etcd`` would.
+"""Finds the local etcd process and reads its settings.
 
-That etcd may be of a version with other flags, so an unknown setting is listed instead of refused.
+Flags, environment variables and the configuration file are parsed as in ``zetcd etcd``, except that unknown settings
+are reported rather than rejected, because the available flags vary between etcd versions.
 """
 
 from __future__ import annotations
@@ -35,36 +36,38 @@ from zetcd.setup.report import SetupError
 from zetcd.standby.local_etcd import LocalEtcd, with_files
 
 _PROGRAM: Final = re.compile(r"etcd([-.0-9].*)?")
-#: A running member ignores these settings, so they may be out of date.
+#: These settings only apply during bootstrap, so they may be out of date on a running member.
 _BOOTSTRAP: Final = ("initial-cluster", "initial-advertise-peer-urls", "discovery")
-#: The start time of a process is known only to about a second.
+#: Process start times are only accurate to about a second.
 _START_SLACK_SECONDS: Final = 2.0
 
 
 def find_etcd(address: HostPort | None = None, pid: int = 0) -> LocalEtcd:
-    """Find an etcd process by ``pid``, or else by its listen ``address``, or else return the only one.
+    """Find a local etcd process by ``pid`` or, if no pid is given, by its listen ``address``.
+
+    If neither is given, exactly one etcd process must be running.
 
     Raises:
-        SetupError: there is no such process, or its settings cannot be read.
+        SetupError: no matching process was found, or its settings cannot be read.
     """
     try:
         pid = pid or _only_etcd(address)
         process = psutil.Process(pid)
         if not _PROGRAM.fullmatch(process.name()):
-            raise SetupError(f"--pid is {pid}, which is not an etcd process", ExitCode.USAGE)
+            raise SetupError(f"--pid {pid} does not refer to an etcd process", ExitCode.USAGE)
         return _read(process)
     except psutil.NoSuchProcess:
-        raise SetupError(f"there is no process {pid}", ExitCode.USAGE) from None
+        raise SetupError(f"no process found with pid {pid}", ExitCode.USAGE) from None
     except psutil.AccessDenied:
-        text = f"only root and etcd's user can read the settings of process {pid}"
+        text = f"cannot read the settings of process {pid}; run this command as root or as the user that runs etcd"
         raise SetupError(text, ExitCode.USAGE) from None
     except (OSError, ValueError, UsageError, LauncherError, ConfigError) as error:
-        text = f"the settings of etcd (pid {pid}) cannot be read: {error}"
+        text = f"cannot read the settings of etcd (pid {pid}): {error}"
         raise SetupError(text, ExitCode.CONFIG) from None
 
 
 def etcd_behind(config: Config) -> LocalEtcd | None:
-    """Return the etcd to which a standby member forwards its clients, or None if its settings cannot be read."""
+    """Return the etcd process that a standby member forwards clients to, or None if it cannot be inspected."""
     with suppress(SetupError):
         return find_etcd(pass_target(config)) if config.standby.pass_to else None
     return None
@@ -83,12 +86,17 @@ def _only_etcd(address: HostPort | None) -> int:
                 if _PROGRAM.fullmatch(psutil.Process(each.pid).name()):
                     found.add(each.pid)
     if not found:
-        place = f"on port {address.port}" if address else "in this machine's network"
-        text = f"no etcd listens {place}, or it belongs to another user. Start it, and run this command as root"
+        place = f"on port {address.port}" if address else "on any local address"
+        text = (
+            f"etcd is not listening {place}, or is running as another user. Make sure that etcd is running, and "
+            "run this command as root"
+        )
         raise SetupError(text)
     if len(found) > 1:
         pids = ", ".join(map(str, sorted(found)))
-        raise SetupError(f"several etcd processes run ({pids}): choose with --pid", ExitCode.USAGE)
+        raise SetupError(
+            f"multiple etcd processes are running ({pids}); use --pid to select one", ExitCode.USAGE
+        )
     return found.pop()
 
 
@@ -98,7 +106,7 @@ def _read(process: psutil.Process) -> LocalEtcd:
     started = process.create_time() + _START_SLACK_SECONDS
     if settings.file and Path(settings.file).stat().st_mtime > started:
         settings.warnings.append(
-            f"{settings.file} has changed since etcd started, so etcd may run with other settings"
+            f"{settings.file} has changed since etcd started, so etcd may be running with different settings"
         )
     translation = translate(settings, has_data=True)
     table = {key: at for key, at in translation.table.items() if not key.startswith(_BOOTSTRAP)}
@@ -110,7 +118,7 @@ def _read(process: psutil.Process) -> LocalEtcd:
 
 
 def _located(process: psutil.Process, name: str) -> str:
-    """Resolve a path as the etcd process sees it, since that process may run in a container."""
+    """Resolve a path from the etcd process's point of view, since it may be running in a container."""
     plain = Path(process.cwd(), name)
     inside = Path(f"/proc/{process.pid}/root{plain}")
     is_elsewhere = inside.exists() and not (plain.exists() and plain.samefile(inside))
@@ -120,7 +128,7 @@ def _located(process: psutil.Process, name: str) -> str:
 def read_settings(
     arguments: Sequence[str], environment: Mapping[str, str], locate: Callable[[str], str]
 ) -> Settings:
-    """Return the settings of an etcd with these arguments and variables. A configuration file overrides both."""
+    """Read etcd's settings from its arguments and environment. A configuration file overrides both."""
     settings = Settings()
     for name, words in _flags(arguments):
         _add(settings, name, partial(_from_flag, words))
@@ -129,17 +137,21 @@ def read_settings(
     for name in ACCEPTED:
         if value := environment.get(variable_of(name)):
             _add(settings, name, partial(_from_variable, variable_of(name), value))
-    settings.warnings += [f"${each} is unknown to zetcd" for each in unrecognized(environment)]
+    settings.warnings += [
+        f"${each} is not recognized by zetcd" for each in unrecognized(environment)
+    ]
     return settings
 
 
 def _flags(arguments: Sequence[str]) -> Iterator[tuple[str, list[str]]]:
-    """Yield the name of each flag, and the one or two command-line arguments that make it up."""
+    """Yield each flag's name together with its one or two command-line arguments."""
     rest = list(arguments)
     while rest and rest[0] != "--":
         word = rest.pop(0)
         if not word.startswith("-"):
-            raise UsageError(f"it runs as {word!r}, and not as a member")
+            raise UsageError(
+                f"the process is running the {word!r} subcommand and is not a cluster member"
+            )
         name, equals, _ = word.lstrip("-").partition("=")
         if equals or not rest:
             has_value = False
@@ -163,7 +175,7 @@ def _from_variable(variable: str, value: str) -> Settings:
 def _read_file(path: str) -> Settings:
     settings, content = Settings(file=path), load_yaml(read_text(Path(path)))[0] or {}
     if not isinstance(content, dict):
-        raise LauncherError(f"{path} does not hold a map of settings")
+        raise LauncherError(f"{path} does not contain a YAML mapping of settings")
     for key, value in content.items():
         text = json.dumps({key: value}, ensure_ascii=False)
         _add(settings, str(key).lower(), partial(read_config_file, path, text))
@@ -171,7 +183,7 @@ def _read_file(path: str) -> Settings:
 
 
 def _add(settings: Settings, name: str, read: Callable[[], Settings]) -> None:
-    """Add a setting under its current name. It is an error if a relevant setting cannot be parsed."""
+    """Add a setting under its current name. Raise an error if a setting that zetcd uses cannot be parsed."""
     if name.startswith(_BOOTSTRAP):
         return
     try:
@@ -180,7 +192,7 @@ def _add(settings: Settings, name: str, read: Callable[[], Settings]) -> None:
         flag = ACCEPTED.get(name)
         if flag.treatment is Treatment.ACTED_ON if flag else settings.file:
             raise
-        settings.warnings.append(f"--{name} is ignored: zetcd has no such setting")
+        settings.warnings.append(f"--{name} is ignored: zetcd does not have this setting")
         return
     for key, value in one.given.items():
         settings.given[ACCEPTED[key].name if key in ACCEPTED else key] = value

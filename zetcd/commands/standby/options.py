@@ -1,4 +1,4 @@
-"""The options with which the commands of ``zetcd standby`` name the member and its source."""
+"""Options shared by the ``zetcd standby`` commands for specifying the member and the source cluster."""
 
 from __future__ import annotations
 
@@ -21,22 +21,32 @@ _FROM: Final = click.option(
     metavar="URLS",
     envvar="ZETCD_STANDBY_FROM",
     show_envvar=True,
-    help="Client URLs of the source, with commas between them. "
-    "Default: the URLs and credentials in standby.env beside CONFIG_FILE.",
+    help="Comma-separated client URLs of the source cluster. By default, the URLs and credentials are read "
+    "from standby.env in the same directory as CONFIG_FILE.",
 )
 _CREDENTIALS: Final = (
-    ("cacert", FILE, "CA certificates that verify the source."),
-    ("cert", FILE, "Client certificate to present to the source."),
-    ("key", FILE, "Private key of the client certificate."),
-    ("user", str, "name[:password] of a user with the role root at the source."),
-    ("password", str, "Password of --user. With this option, --user takes only the name."),
+    ("cacert", FILE, "CA bundle used to verify the source cluster's certificates."),
+    ("cert", FILE, "Client certificate to present to the source cluster."),
+    ("key", FILE, "Private key for the client certificate."),
+    (
+        "user",
+        str,
+        (
+            "User to authenticate as, in the form name[:password]. Must have the root role on the source cluster."
+        ),
+    ),
+    (
+        "password",
+        str,
+        "Password for --user. If this option is set, --user must contain only the user name.",
+    ),
 )
-#: Groups of related options. All options in a group are taken from the same source.
+#: Groups of related options. The options in a group are always read together from the same place.
 _GROUPS: Final = (("cacert",), ("cert", "key"), ("user", "password"))
 
 
 def with_credentials(command: Callable[..., None]) -> Callable[..., None]:
-    """Give a command the options with which it logs in to the source."""
+    """Add the options for authenticating to the source cluster."""
     for name, kind, text in reversed(_CREDENTIALS):
         variable = f"ZETCD_STANDBY_{name.upper()}"
         click.option(f"--{name}", type=kind, envvar=variable, show_envvar=True, help=text)(command)
@@ -44,9 +54,10 @@ def with_credentials(command: Callable[..., None]) -> Callable[..., None]:
 
 
 def with_source(command: Callable[..., None]) -> Callable[..., None]:
-    """Add CONFIG_FILE and the source's options to a command, and pass them as a `Config` and a `SourceOptions`.
+    """Add the CONFIG_FILE argument and the source cluster options to a command.
 
-    If the command raises a `ZetcdError`, it is turned into a message and an exit code.
+    The decorated command receives a `Config` and a `SourceOptions`. Any `ZetcdError` that it raises is converted to an
+    error message and an exit code.
     """
 
     @click.argument("config_file", type=FILE)
@@ -69,7 +80,10 @@ def with_source(command: Callable[..., None]) -> Callable[..., None]:
 
 
 def completed(*places: Mapping[str, object]) -> dict[str, str]:
-    """Return the credential options. Each group comes from the first of ``places`` that sets any of its options."""
+    """Merge the credential options from several mappings.
+
+    Each group of related options is taken from the first mapping in ``places`` that sets any option in the group.
+    """
     values = {}
     for group in _GROUPS:
         place = next((each for each in places if any(map(each.get, group))), places[0])
@@ -87,7 +101,7 @@ def _endpoints(urls: str) -> tuple[str, ...]:
 
 
 def source_of(endpoints: tuple[str, ...], credentials: Mapping[str, str]) -> SourceOptions:
-    """Return the options of a source; raises `InvalidArgument`."""
+    """Build the connection options for a source cluster. Raise `InvalidArgument` if they are invalid."""
     from zetcd.client.web import TlsOptions  # noqa: PLC0415
     from zetcd.standby.source import Source, SourceOptions  # noqa: PLC0415
 
@@ -95,10 +109,12 @@ def source_of(endpoints: tuple[str, ...], credentials: Mapping[str, str]) -> Sou
     if not password:
         user, _, password = user.partition(":")
     if bool(user) != bool(password):
-        raise InvalidArgument("--user needs a password: name:password, or $ZETCD_STANDBY_PASSWORD")
+        raise InvalidArgument(
+            "--user requires a password; use name:password or set $ZETCD_STANDBY_PASSWORD"
+        )
     files = (credentials[each] for each in ("cacert", "cert", "key"))
     cacert, cert, key = (each and str(Path(each).absolute()) for each in files)
     tls = TlsOptions(ca_file=cacert, cert_file=cert, key_file=key)
     options = SourceOptions(endpoints, tls, user, password)
-    Source(options).close()  # Reads the certificates.
+    Source(options).close()  # Check that the certificates can be loaded.
     return options

@@ -1,4 +1,4 @@
-"""The command ``zetcd standby prepare``."""
+"""The ``zetcd standby prepare`` command."""
 
 from __future__ import annotations
 
@@ -17,20 +17,24 @@ from zetcd.commands.standby.options import completed, source_of, with_credential
     "--restart",
     default="",
     metavar="UNIT",
-    help="Restart etcd's systemd unit after you have changed its client port, and take the old port.",
+    help="After changing etcd's client port, use this option to restart etcd's systemd unit and take over "
+    "the old port.",
 )
 @click.option(
     "--port-offset",
     type=click.IntRange(1, 65_000),
-    help="Distance from etcd's ports to the standby's; the same on every machine. Default: 100.",
+    help="Offset added to etcd's ports to get the standby's ports. Must be the same on every machine. "
+    "Default: 100.",
 )
 @click.option(
     "--pid",
     type=click.IntRange(1, 2**22),
-    help="Process id of etcd, if several run on this machine.",
+    help="Process id of etcd. Use this if multiple etcd processes are running on this machine.",
 )
 @DIR_OPTION
-@click.option("--dry-run", is_flag=True, help="Run the checks, and show the configuration.")
+@click.option(
+    "--dry-run", is_flag=True, help="Run the checks and show the configuration without applying it."
+)
 def prepare_command(
     *,
     restart: str,
@@ -40,11 +44,11 @@ def prepare_command(
     dry_run: bool,
     **given: Path | str | None,
 ) -> None:
-    """Set up a standby's member beside the etcd of this machine, with etcd's settings.
+    """Set up a standby member alongside the local etcd member.
 
-    It lists what it cannot carry over, and prints the next step of the move. It never edits etcd's files, and you can
-    run it again at any time. Credentials default to those of the last run, then to etcdctl's variables, and then to
-    etcd's own certificate.
+    This command copies etcd's settings, lists any that cannot be carried over, and prints the next migration step. It
+    never modifies etcd's files and is safe to rerun at any time. If you do not specify credentials, it uses those from
+    the previous run, falling back to etcdctl's environment variables and then to etcd's own certificate.
     """
     from zetcd.commands.standby.etcd_process import find_etcd  # noqa: PLC0415
     from zetcd.setup.standby.prepare import Order, Preparation  # noqa: PLC0415

@@ -1,4 +1,4 @@
-"""The command ``zetcd standby run``."""
+"""The ``zetcd standby run`` command."""
 
 from __future__ import annotations
 
@@ -19,10 +19,11 @@ if TYPE_CHECKING:
 @click.command("run")
 @with_source
 def run_command(config: Config, source: SourceOptions) -> None:
-    """Copy the source's changes into a standby until SIGTERM or SIGINT.
+    """Replicate changes from the source cluster to a standby.
 
-    Run it beside every member, and start it before the snapshot is taken: it buffers up to 1 GiB of changes until the
-    member is restored. Beside a primary it waits, and follows once that has become a standby.
+    Run this command alongside every member, and start it before you take the snapshot. The replicator buffers up to 1
+    GiB of changes until the member has been restored. If the member's cluster is currently the primary, replication
+    does not start until that cluster becomes a standby. The command runs until it receives SIGTERM or SIGINT.
     """
     from zetcd.standby.run import Replicator  # noqa: PLC0415 - `zetcd --help` must answer at once
     from zetcd.telemetry import log as telemetry  # noqa: PLC0415

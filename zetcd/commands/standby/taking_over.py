@@ -1,4 +1,4 @@
-"""The commands ``zetcd standby cutover`` and ``zetcd standby promote``."""
+"""The ``zetcd standby cutover`` and ``zetcd standby promote`` commands."""
 
 from __future__ import annotations
 
@@ -29,13 +29,20 @@ def _explaining() -> Iterator[None]:
 
 @click.command("cutover")
 @with_source
-@click.option("--check", is_flag=True, help="Change nothing, and list what is not ready.")
+@click.option(
+    "--check",
+    is_flag=True,
+    help="List any problems that would prevent a cutover, without making changes.",
+)
 def cutover_command(config: Config, source: SourceOptions, *, check: bool) -> None:
-    """Let the standby take its source's place, without losing a write.
+    """Switch over to the standby without losing any writes.
 
-    Clients wait for less than 2 s, or the attempt is abandoned and the source serves as before. An etcd stays fenced
-    afterwards; a zetcd becomes the standby. Run it beside one member of the standby. It may be killed and run again at
-    any moment. The exit code is 0 once this cluster is the primary, and 1 if it is not, or differs from its source.
+    Clients are paused for less than 2 seconds. If the cutover cannot finish in that time, it is aborted and the source
+    cluster resumes serving requests. After a cutover, an etcd source remains fenced, while a zetcd source becomes the
+    new standby.
+
+    Run this command on the host of one standby member. It is safe to kill and rerun at any point. The exit code is 0
+    once this cluster is the primary, and 1 if it is not the primary or its data differs from the source's.
     """
     from zetcd.commands.standby.etcd_process import etcd_behind  # noqa: PLC0415
     from zetcd.standby.takeover import Cutover  # noqa: PLC0415
@@ -56,17 +63,20 @@ def cutover_command(config: Config, source: SourceOptions, *, check: bool) -> No
 @click.option(
     "--lose-writes",
     is_flag=True,
-    help="Promote the standby. Without this flag, only show what may be lost.",
+    help="Confirm the promotion. Without this flag, the command only shows what could be lost.",
 )
 @click.option(
-    "--rehearsal", is_flag=True, help="Never stop the source, even if it is unreachable now."
+    "--rehearsal",
+    is_flag=True,
+    help="Never stop the source cluster, even if it is unreachable at the time of the promotion.",
 )
 def promote_command(config_file: Path, *, lose_writes: bool, rehearsal: bool) -> None:
-    """Make a standby the primary after its source was lost.
+    """Promote a standby to primary after losing the source.
 
-    Writes that it has not received are lost. Every watcher must list again, and every lease expires. If the lost
-    source is a zetcd and returns, the replicators stop it; a source that still answers now is never stopped.
-    The command also frees a primary whose standby was lost during a cutover.
+    Any writes that the standby has not received are lost. All watchers must relist their keys, and all leases expire.
+    If the lost source is a zetcd cluster and later comes back online, the replicators stop it. A source that is still
+    reachable at the time of the promotion is never stopped. You can also use this command to unblock a primary whose
+    standby was lost during a cutover.
     """
     from zetcd.config import load_config  # noqa: PLC0415
     from zetcd.standby.promotion import promote  # noqa: PLC0415

@@ -1,14 +1,17 @@
-"""zetcdctl: etcdctl's commands, flags, variables and output formats, for members of zetcd and of etcd.
+"""zetcdctl, a command-line client for both zetcd and etcd.
+
+It supports etcdctl's commands, flags, environment variables and output formats.
 
 How it works
-    `main` starts the process. `command_line` parses the global flags (from the arguments or ``ETCDCTL_*``) and imports
-    the module of one command only; `quick_get` reads one key without that overhead. Each module holds a family of
-    commands; `cli.Cli` gives them a client and a printer. A printer (`simple`, `fields`, `json_output`, `table`) turns
-    one response into bytes. Keys and values are printed unchanged in the simple format, Go-quoted in the fields format,
-    and as base64 in JSON.
+    `main` is the entry point. `command_line` parses the global flags, from the arguments or the ``ETCDCTL_*``
+    variables, and imports only the module for the requested command. `quick_get` is a fast path that skips this
+    overhead when reading a single key. Each command module contains a group of related commands, which get their client
+    and printer from `cli.Cli`. A printer (`simple`, `fields`, `json_output` or `table`) renders a response as bytes.
+    Keys and values are printed as is in the simple format, as quoted Go strings in the fields format, and as base64 in
+    JSON.
 
-    The endpoints determine the protocol: ``tcp://`` or no scheme selects the native protocol, and ``http://`` or
-    ``https://`` selects the etcd API. Commands work the same way with both.
+    The endpoint scheme determines the protocol. Endpoints with ``tcp://`` or no scheme use the native protocol, and
+    those with ``http://`` or ``https://`` use the etcd API. Commands work the same way with either protocol.
 
     Differences from etcdctl are listed in docs/zetcdctl.md.
 

@@ -1,4 +1,4 @@
-"""The commands about zetcdctl itself: version, help, options, completion."""
+"""Commands that describe zetcdctl itself: version, help, options and completion."""
 
 from __future__ import annotations
 
@@ -18,14 +18,14 @@ _SHELLS: Final = ("bash", "zsh", "fish")
 
 @command("version", short_help="Prints the version")
 def version() -> None:
-    """Print the version of zetcdctl and of the API."""
+    """Print the zetcdctl version and the API version."""
     emit(f"zetcdctl version: {__version__}\nAPI version: {API_MINOR}\n".encode())
 
 
 @command("options", short_help="Lists the global flags")
 @click.pass_context
 def options(context: click.Context) -> None:
-    """List the flags that every command takes."""
+    """List the global flags, which apply to all commands."""
     formatter = context.make_formatter()
     rows = [
         (record[0], f"{record[1]}")
@@ -42,7 +42,10 @@ def options(context: click.Context) -> None:
 @click.argument("arguments", nargs=-1, metavar="[COMMAND ...]")
 @click.pass_context
 def show_help(context: click.Context, arguments: tuple[str, ...]) -> None:
-    """Show what a command does and takes; without a name, the list of commands."""
+    """Show help for a command.
+
+    If no command is specified, all available commands are listed.
+    """
     shown = context.find_root()
     for name in arguments:
         group = shown.command
@@ -56,17 +59,22 @@ def show_help(context: click.Context, arguments: tuple[str, ...]) -> None:
     emit(f"{shown.get_help()}\n".encode())
 
 
-@command("completion", short_help="Generates a completion script for a shell")
+@command("completion", short_help="Generates a shell completion script")
 @click.argument("arguments", nargs=-1, metavar="SHELL")
 def completion(arguments: tuple[str, ...]) -> None:
-    """Print the completion script for bash, zsh or fish; source it."""
+    """Print the completion script for bash, zsh or fish.
+
+    To enable completion, source the script in your shell.
+    """
     from click.shell_completion import get_completion_class  # noqa: PLC0415 - needed here only
 
     if len(arguments) != 1:
-        raise bad_arguments(f"completion command needs 1 argument, one of {', '.join(_SHELLS)}")
+        raise bad_arguments(
+            f"completion command requires exactly one argument, which must be one of: {', '.join(_SHELLS)}"
+        )
     shell = arguments[0]
     found = get_completion_class(shell) if shell in _SHELLS else None
     if found is None:
-        raise CtlError(f"completion for {shell}: not implemented yet")
+        raise CtlError(f"completion for {shell} is not implemented yet")
     context = click.get_current_context().find_root()
     emit(found(context.command, {}, "zetcdctl", "_ZETCDCTL_COMPLETE").source().encode() + b"\n")

@@ -1,4 +1,4 @@
-"""The commands about alarms."""
+"""Commands for managing alarms."""
 
 from __future__ import annotations
 
@@ -20,7 +20,7 @@ def alarm() -> None:
 @click.argument("arguments", nargs=-1)
 @click.pass_obj
 def list_alarms(cli: Cli, arguments: tuple[str, ...]) -> None:
-    """List the alarms that are on."""
+    """List all active alarms."""
     cli.check()
     if arguments:
         raise bad_arguments("alarm list command accepts no arguments")
@@ -31,7 +31,7 @@ def list_alarms(cli: Cli, arguments: tuple[str, ...]) -> None:
 @click.argument("arguments", nargs=-1)
 @click.pass_obj
 def disarm(cli: Cli, arguments: tuple[str, ...]) -> None:
-    """Turn every alarm off; prints those that were on."""
+    """Disarm all alarms and print those that were active."""
     cli.check()
     if arguments:
         raise bad_arguments("alarm disarm command accepts no arguments")

@@ -1,4 +1,4 @@
-"""The commands that turn authentication on and off."""
+"""Commands for enabling and disabling authentication."""
 
 from __future__ import annotations
 
@@ -28,7 +28,7 @@ _ROOT: Final = "root"
 
 @click.group("auth", cls=CtlGroup, short_help="Enable or disable authentication")
 def auth() -> None:
-    """Turn authentication on and off, and say whether it is on."""
+    """Enable or disable authentication, or show its status."""
 
 
 def _refuse_arguments(name: str, arguments: tuple[str, ...]) -> None:
@@ -40,7 +40,10 @@ def _refuse_arguments(name: str, arguments: tuple[str, ...]) -> None:
 @click.argument("arguments", nargs=-1, metavar="")
 @click.pass_obj
 def enable(cli: Cli, arguments: tuple[str, ...]) -> None:
-    """Turn authentication on; the user root must exist, and is given the role root if it lacks it."""
+    """Enable authentication.
+
+    The root user must already exist. It is granted the root role automatically if necessary.
+    """
     cli.check()
     _refuse_arguments("enable", arguments)
     client = cli.client
@@ -57,7 +60,10 @@ def enable(cli: Cli, arguments: tuple[str, ...]) -> None:
 @click.argument("arguments", nargs=-1, metavar="")
 @click.pass_obj
 def disable(cli: Cli, arguments: tuple[str, ...]) -> None:
-    """Turn authentication off; users and roles stay."""
+    """Disable authentication.
+
+    Existing users and roles are preserved.
+    """
     cli.check()
     _refuse_arguments("disable", arguments)
     cli.client.call(AuthDisableRequest(), AuthDisableResponse)
@@ -68,7 +74,10 @@ def disable(cli: Cli, arguments: tuple[str, ...]) -> None:
 @click.argument("arguments", nargs=-1, metavar="")
 @click.pass_obj
 def status(cli: Cli, arguments: tuple[str, ...]) -> None:
-    """Say whether authentication is on, and how often users and roles have changed."""
+    """Show whether authentication is enabled.
+
+    The output also includes the auth revision, which counts changes to users and roles.
+    """
     cli.check()
     _refuse_arguments("status", arguments)
     cli.show(cli.client.call(AuthStatusRequest(), AuthStatusResponse))

@@ -1,4 +1,7 @@
-"""The commands ``overview``, ``children``, ``history`` and ``du``, which show the console's data in a terminal."""
+"""Commands that show the web console's data in a terminal.
+
+These are ``overview``, ``children``, ``history`` and ``du``.
+"""
 
 from __future__ import annotations
 
@@ -26,7 +29,8 @@ from zetcd.messages import browse
 
 R = TypeVar("R", bound=browse.BrowseResponse)
 
-#: How many times to poll for the other members' details, which arrive only with their next reports.
+#: How many times to poll for details about the other members. These are not available until each member sends its next
+#: report.
 _DETAILS_POLLS: Final = 6
 _PAGE_ITEMS: Final = 500
 _CONSISTENCY: Final = click.option(
@@ -39,7 +43,7 @@ _SEPARATOR: Final = click.option(
     "--separator",
     type=raw_bytes,
     default="/",
-    help='separator between the levels of a key (default "/")',
+    help='separator between levels in the key hierarchy (default "/")',
 )
 _LIMIT: Final = click.option(
     "--limit", type=click.IntRange(min=0), default=0, help="Maximum number of results"
@@ -58,7 +62,9 @@ def _call(cli: Cli, request: browse.BrowseRequest, kind: type[R], since: str = "
         return cli.client.call(request, kind)
     except ZetcdError as error:
         if isinstance(error, UnknownMessage) or error.code is Code.UNIMPLEMENTED:
-            raise NotCapable(f"this command needs a member of zetcd {since} or later") from None
+            raise NotCapable(
+                f"this command requires a member running zetcd {since} or later"
+            ) from None
         raise
 
 
@@ -70,10 +76,15 @@ def _lines(lines: list[str]) -> bytes:
     return "".join(f"{line}\n" for line in lines).encode()
 
 
-@command("overview", short_help="Shows the verdict, the members' processes and the last hour")
+@command(
+    "overview", short_help="Shows cluster health, member processes and activity over the last hour"
+)
 @click.pass_obj
 def overview(cli: Cli) -> None:
-    """Show what the first page of the console shows. Needs no quorum, except to log in."""
+    """Show the information from the console's main page.
+
+    This command works without a quorum, although logging in requires one.
+    """
     is_json = _is_json(cli)
     found = _overview(cli)
     for _ in range(_DETAILS_POLLS):
@@ -97,7 +108,7 @@ def _is_complete(found: Overview) -> bool:
     return found.needs_user or answering <= {each.id for each in found.details}
 
 
-@command("children", short_help="Lists one level of the keys below a prefix")
+@command("children", short_help="Lists the immediate children of a key prefix")
 @click.argument("prefix", type=raw_bytes, default="")
 @_SEPARATOR
 @click.option("--rev", type=click.IntRange(min=0), default=0, help="Specify the kv revision")
@@ -107,7 +118,10 @@ def _is_complete(found: Overview) -> bool:
 def children(
     cli: Cli, *, prefix: bytes, separator: bytes, rev: int, limit: int, consistency: str
 ) -> None:
-    """List the keys and the longer prefixes below PREFIX that you may read, with the number of keys in each."""
+    """List the keys and prefixes directly under PREFIX.
+
+    Each prefix is shown with the number of keys it contains. Only keys that you have permission to read are included.
+    """
     is_json = _is_json(cli)
     request = browse.ChildrenRequest(prefix, separator, revision=rev)
     for page in _children(cli, replace(request, serializable=consistency == "s"), limit):
@@ -120,7 +134,7 @@ def children(
 def _children(
     cli: Cli, request: browse.ChildrenRequest, limit: int
 ) -> Iterator[tuple[browse.Child, ...]]:
-    """Yield the pages of children, all read at the same revision."""
+    """Yield the children one page at a time, reading all pages at the same revision."""
     found = 0
     while True:
         request = replace(request, limit=_page_limit(limit, found))
@@ -141,13 +155,16 @@ def _child_line(child: browse.Child) -> str:
     return f"{key}  ({child.count}{'+' * child.is_partial} {unit})"
 
 
-@command("history", short_help="Lists the changes of a key, the newest first")
+@command("history", short_help="Lists the changes to a key, newest first")
 @click.argument("name", type=raw_bytes, metavar="KEY")
 @_LIMIT
 @_CONSISTENCY
 @click.pass_obj
 def history(cli: Cli, *, name: bytes, limit: int, consistency: str) -> None:
-    """List the puts and deletions of KEY. `get KEY --rev REVISION` prints the value of one."""
+    """List the puts and deletes in the history of KEY.
+
+    To see the value at a particular revision, run `get KEY --rev REVISION`.
+    """
     is_json = _is_json(cli)
     changes: list[browse.KeyChange] = []
     while True:
@@ -180,19 +197,23 @@ def _change_row(change: browse.KeyChange) -> tuple[str, ...]:
     )
 
 
-@command("du", short_help="Shows which keys and prefixes fill the store")
+@command("du", short_help="Shows which keys and prefixes use the most space")
 @click.argument("prefix", type=raw_bytes, default="")
 @_SEPARATOR
 @click.option(
     "--limit",
     type=click.IntRange(min=1, max=10_000),
     default=20,
-    help="number of largest entries to list (default 20)",
+    help="number of entries to list, largest first (default 20)",
 )
 @_CONSISTENCY
 @click.pass_obj
 def du(cli: Cli, *, prefix: bytes, separator: bytes, limit: int, consistency: str) -> None:
-    """Show keys and bytes for each child of PREFIX that you may read, live and history apart, the largest first."""
+    """Show the key count and size of each child of PREFIX.
+
+    The largest children are listed first, with live data and history shown separately. Only keys that you have
+    permission to read are included.
+    """
     is_json = _is_json(cli)
     request = browse.SizesRequest(prefix, separator, serializable=consistency == "s")
     largest = Largest(request, limit)
@@ -215,7 +236,7 @@ def du(cli: Cli, *, prefix: bytes, separator: bytes, limit: int, consistency: st
 
 
 def _show_progress(text: str) -> None:
-    """Show progress on the current line, but only on a terminal."""
+    """Update the progress line if stderr is a terminal."""
     if sys.stderr.isatty():
         sys.stderr.write(f"\r{text}\x1b[K")
         sys.stderr.flush()

@@ -1,4 +1,4 @@
-"""``check perf``: tests whether the cluster sustains a load for a minute, as etcdctl does."""
+"""The ``check perf`` command, which runs a one-minute load test like the one in etcdctl."""
 
 from __future__ import annotations
 
@@ -19,9 +19,9 @@ from zetcd.errors import ZetcdError
 
 
 class Load(NamedTuple):
-    """The workload that the test puts on the cluster."""
+    """The workload for a performance check."""
 
-    #: The maximum number of puts to attempt per second.
+    #: The maximum number of put requests to send per second.
     rate: int
     clients: int
 
@@ -36,19 +36,19 @@ _ALIASES: Final = {"small": "s", "medium": "m", "large": "l", "xlarge": "xl", "x
 _SECONDS: Final = 60
 _VALUE: Final = b"v" * 1_024
 _KEY_BYTES: Final = 256
-#: The number of connections that the clients share.
+#: The number of connections shared among the clients.
 _CONNECTIONS: Final = 10
-#: The fraction of the target rate that a run must reach to pass.
+#: The fraction of the target throughput required to pass the check.
 _RATE_SHARE: Final = 0.9
-#: A run fails if its slowest request takes longer than this.
+#: The check fails if the slowest request takes longer than this.
 _SLOWEST_SECONDS: Final = 0.5
-#: A run fails if the standard deviation of its latencies exceeds this.
+#: The check fails if the standard deviation of request latency exceeds this value.
 _DEVIATION_SECONDS: Final = 0.1
 
 
 @dataclass(slots=True)
 class Tally:
-    """The results of the puts."""
+    """The latencies and errors recorded during a run."""
 
     seconds: list[float] = field(default_factory=list)
     errors: dict[str, int] = field(default_factory=dict)
@@ -60,19 +60,23 @@ class Tally:
 
 @click.group("check", cls=CtlGroup, short_help="Commands for checking properties of the cluster")
 def check() -> None:
-    """Check whether the cluster is up to a task."""
+    """Check whether the cluster can handle a given workload."""
 
 
 @command("perf", short_help="Checks the performance of the cluster")
-@click.option("--load", default="s", help="s(mall), m(edium), l(arge) or xl(arge)")
-@click.option("--prefix", default="/etcdctl-check-perf/", help="prefix of the keys written")
+@click.option("--load", default="s", help="workload size: s(mall), m(edium), l(arge) or xl(arge)")
+@click.option("--prefix", default="/etcdctl-check-perf/", help="prefix for the test keys")
 @click.option(
-    "--auto-compact", is_flag=True, help="compact storage with the last revision afterwards"
+    "--auto-compact", is_flag=True, help="compact the store to the latest revision after the test"
 )
 @click.option("--auto-defrag", is_flag=True, help="not implemented")
 @click.pass_obj
 def perf(cli: Cli, *, load: str, prefix: str, auto_compact: bool, auto_defrag: bool) -> None:
-    """Write at a fixed rate for a minute and assess the result; deletes the keys afterwards."""
+    """Check the cluster's write performance.
+
+    This command writes keys at a fixed rate for one minute and reports whether the cluster passed. The test keys are
+    deleted afterward.
+    """
     cli.check()
     if auto_defrag:
         raise CtlError("--auto-defrag: not implemented yet")
@@ -97,7 +101,7 @@ def perf(cli: Cli, *, load: str, prefix: str, auto_compact: bool, auto_defrag: b
 
 
 def verdict(tally: Tally, load: Load, elapsed: float) -> tuple[list[str], bool]:
-    """Return the report of a run, and whether it passed."""
+    """Return the report lines for a run, and whether the run passed."""
     seconds = tally.seconds
     count = len(seconds)
     rate = count / elapsed
@@ -136,7 +140,7 @@ def verdict(tally: Tally, load: Load, elapsed: float) -> tuple[list[str], bool]:
 
 
 async def _put_all(cli: Cli, load: Load, prefix: bytes) -> Tally:
-    """Let all clients put at the rate of ``load``, for a minute."""
+    """Run all clients for one minute, writing keys at the rate specified by ``load``."""
     tally = Tally()
     until = time.monotonic() + _SECONDS
     clients = [AsyncClient(options=cli.options()) for _ in range(min(_CONNECTIONS, load.clients))]
@@ -158,7 +162,7 @@ async def _put_all(cli: Cli, load: Load, prefix: bytes) -> Tally:
 async def _put_paced(
     client: AsyncClient, prefix: bytes, load: Load, tally: Tally, until: float
 ) -> None:
-    """Put keys one at a time at even intervals, without exceeding the target rate."""
+    """Write keys one at a time at regular intervals, without exceeding the target rate."""
     interval = load.clients / load.rate
     due = time.monotonic() + interval * (hash(prefix) % 1000) / 1000
     number = 0
@@ -176,7 +180,7 @@ async def _put_paced(
 
 
 async def _show_progress(until: float) -> None:
-    """Show a countdown, but only on a terminal."""
+    """Show a countdown if stderr is a terminal."""
     if not sys.stderr.isatty():
         return
     while True:
@@ -190,7 +194,7 @@ check.add_command(perf)
 
 
 def absent(name: str) -> click.Command:
-    """Return a command that accepts any arguments, and reports that it is not supported."""
+    """Return a stub command that accepts any arguments and fails with a "not implemented" error."""
 
     @click.command(
         name,

@@ -1,7 +1,7 @@
-"""Provides the global flags, the client and the output functions that every command needs.
+"""Provides the global flags, client and output functions shared by all commands.
 
-As with etcdctl, global flags may appear anywhere on the command line. Each can also be set with the variable
-``ETCDCTL_<FLAG>``, but the command line takes precedence.
+As with etcdctl, global flags may appear anywhere on the command line. Each flag can also be set with an
+``ETCDCTL_<FLAG>`` environment variable, but the command line takes precedence.
 """
 
 from __future__ import annotations
@@ -33,7 +33,7 @@ _BOOLEANS: Final = {
     **dict.fromkeys(("1", "t", "T", "true", "TRUE", "True"), True),
     **dict.fromkeys(("0", "f", "F", "false", "FALSE", "False"), False),
 }
-#: Arguments after ``--`` of commands that run another program.
+#: The context key that stores the arguments after ``--``, for commands that run another program.
 _REST: Final = "zetcd.rest"
 
 
@@ -43,7 +43,7 @@ def duration(value: str | float) -> float:
 
 
 def raw_bytes(value: str | bytes) -> bytes:
-    """Convert a key or value argument to the exact bytes that the shell passed."""
+    """Convert a key or value argument back to the raw bytes passed by the shell."""
     return value if isinstance(value, bytes) else text_bytes(value)
 
 
@@ -53,12 +53,12 @@ def number(value: str | int) -> int:
 
 
 def lease_id(value: str | int) -> int:
-    """Return the lease id of a flag, given in hexadecimal."""
+    """Parse a flag value as a hexadecimal lease id."""
     return value if isinstance(value, int) else parse_lease(value)
 
 
 def parse_lease(text: str) -> int:
-    """Return a lease id given in hexadecimal.
+    """Parse a hexadecimal lease id.
 
     Raises:
         CtlError: the text is not a hexadecimal lease id.
@@ -71,7 +71,7 @@ def parse_lease(text: str) -> int:
 
 @dataclass(slots=True)
 class Flags:
-    """The global flags; durations in seconds."""
+    """The global flags. All durations are in seconds."""
 
     endpoints: str = "tcp://127.0.0.1:2382"
     write_out: str = "simple"
@@ -96,40 +96,61 @@ class Flags:
     discovery_srv_name: str = ""
 
 
-#: The name, type and help of each global flag. `*` marks unimplemented flags that would affect access control.
+#: The name, type and help text of each global flag.
 _GLOBALS: Final[tuple[tuple[str, object, str], ...]] = (
-    ("endpoints", str, "comma-separated: tcp://host:2382 (native), http:// or https:// (etcd API)"),
+    (
+        "endpoints",
+        str,
+        (
+            "comma-separated list of endpoints; use tcp://host:2382 for the native protocol, and http:// or "
+            "https:// for the etcd API"
+        ),
+    ),
     ("write-out", str, "output format (fields, json, simple, table)"),
     ("hex", bool, "print byte strings as hex encoded strings"),
-    ("debug", bool, "print the global flags in use to stderr"),
-    ("dial-timeout", duration, "timeout for connecting to one endpoint"),
-    ("command-timeout", duration, "timeout for short running commands"),
-    ("keepalive-time", duration, "accepted without effect; the server decides when to ping"),
-    ("keepalive-timeout", duration, "accepted without effect; the server decides when to ping"),
-    ("max-request-bytes", int, "accepted without effect; the server sets the limit"),
-    ("max-recv-bytes", int, "accepted without effect; there is no limit"),
+    ("debug", bool, "print the effective global flags to stderr"),
+    ("dial-timeout", duration, "timeout for connecting to each endpoint"),
+    ("command-timeout", duration, "timeout for short-running commands"),
+    ("keepalive-time", duration, "ignored, because the server controls keepalive pings"),
+    ("keepalive-timeout", duration, "ignored, because the server controls keepalive pings"),
+    ("max-request-bytes", int, "ignored, because the server sets the request size limit"),
+    ("max-recv-bytes", int, "ignored, because the client does not limit the response size"),
     (
         "insecure-transport",
         bool,
-        "disable transport security if an endpoint does not name a scheme",
+        "disable transport security for endpoints that do not specify a scheme",
     ),
-    ("insecure-discovery", bool, "accepted without effect"),
-    ("insecure-skip-tls-verify", bool, "do not check the server's certificate (only for tests)"),
-    ("cert", str, "https://: the client's certificate; tcp://: its public key, may be left out"),
-    ("key", str, "https://: the key of the client's certificate; tcp://: the client's secret key"),
+    ("insecure-discovery", bool, "accepted for compatibility, but ignored"),
+    ("insecure-skip-tls-verify", bool, "skip server certificate verification (for testing only)"),
+    (
+        "cert",
+        str,
+        (
+            "client certificate file for https:// endpoints, or optional client public key file for tcp:// endpoints"
+        ),
+    ),
+    (
+        "key",
+        str,
+        "client certificate key file for https:// endpoints, or client secret key file for tcp:// endpoints",
+    ),
     (
         "cacert",
         str,
-        "https://: CA certificates that verify the server's; tcp://: the members' public keys",
+        "CA bundle for verifying https:// endpoints, or file containing the members' public keys for tcp:// endpoints",
     ),
-    ("user", str, "name[:password] to log in with; asks if the password is missing"),
-    ("password", str, "password of --user; with this flag, --user takes only the name"),
-    ("auth-jwt-token", str, "token to use instead of --user and --password"),
+    ("user", str, "name[:password] for authentication (prompts for the password if it is omitted)"),
+    (
+        "password",
+        str,
+        "password for authentication (if set, --user must contain only the user name)",
+    ),
+    ("auth-jwt-token", str, "authentication token to use instead of --user and --password"),
     ("discovery-srv", str, "not implemented"),
     ("discovery-srv-name", str, "not implemented"),
 )
 _SHORT: Final = {"write-out": "-w", "discovery-srv": "-d"}
-#: Timeout for work that grows with the store, unless --command-timeout is given.
+#: The default timeout for operations whose duration depends on the store size. Overridden by --command-timeout.
 _LONG_SECONDS: Final = 600.0
 _NOT_IMPLEMENTED: Final = ("discovery_srv", "discovery_srv_name")
 _TLS: Final = ("cert", "key", "cacert", "insecure_skip_tls_verify")
@@ -137,24 +158,24 @@ _TLS: Final = ("cert", "key", "cacert", "insecure_skip_tls_verify")
 
 @dataclass(slots=True)
 class Cli:
-    """One run of zetcdctl."""
+    """The state of a single zetcdctl invocation."""
 
     flags: Flags = field(default_factory=Flags)
-    #: The fields of `flags` that the command line or the environment has set.
+    #: The fields of `flags` that were set explicitly, on the command line or in the environment.
     given: set[str] = field(default_factory=set)
     #: Whether ``endpoint --cluster`` was given. The flag may precede the subcommand.
     is_for_cluster: bool = False
-    #: The default connection flags for the root user on a member's machine. They are empty in all other cases.
+    #: The default connection flags when running as root on a member's host. In all other cases, this is empty.
     profile: dict[str, str] = field(default_factory=member_profile)
     _clients: list[Client] = field(default_factory=list)
-    #: User and password, once they are known.
+    #: The cached user name and password.
     _credentials: tuple[str, str] | None = None
 
     def check(self) -> None:
-        """Refuse flags that cannot be honoured, instead of ignoring them.
+        """Reject unsupported flags instead of silently ignoring them.
 
         Raises:
-            CtlError: a flag is not implemented, or the format does not exist.
+            CtlError: a flag is not implemented, or the output format is unknown.
         """
         for name in _NOT_IMPLEMENTED:
             if getattr(self.flags, name):
@@ -170,7 +191,10 @@ class Cli:
                 sys.stderr.write(f"{_PREFIX}{name.upper()}={value}\n")
 
     def _connection_flags(self) -> Flags:
-        """Return the flags with the profile's defaults added, unless the flags select other credentials or no TLS."""
+        """Return the connection flags, with defaults filled in from the profile.
+
+        The profile is not used if any TLS flag was set explicitly, or if the endpoints do not use TLS.
+        """
         flags, own = self.flags, self.profile
         if not own or self.given.intersection(_TLS):
             return flags
@@ -183,7 +207,7 @@ class Cli:
 
     @property
     def endpoints(self) -> tuple[str, ...]:
-        """The endpoints as complete URLs. Those without a scheme use TLS if a flag asks for it."""
+        """The endpoints as full URLs. Endpoints without a scheme use TLS if any flag enables it."""
         flags = self._connection_flags()
         if any(getattr(flags, name) for name in _TLS) or not flags.insecure_transport:
             given = [each.strip() for each in flags.endpoints.split(",") if each.strip()]
@@ -192,26 +216,26 @@ class Cli:
 
     @property
     def is_web(self) -> bool:
-        """Whether the endpoints are those of the etcd API."""
+        """Whether the endpoints use the etcd API rather than the native protocol."""
         return is_web(self.endpoints[0])
 
     def timeout_of_long_call(self) -> float:
-        """Return the timeout in seconds for a call whose work grows with the store.
+        """Return the timeout in seconds for a call whose duration depends on the store size.
 
         Raises:
-            ZetcdError: no member answers within the usual time.
+            ZetcdError: no member responds within the normal command timeout.
         """
         self.client.status()
         return self.flags.command_timeout if "command_timeout" in self.given else _LONG_SECONDS
 
     def options(self, endpoints: Sequence[str] = ()) -> ClientOptions:
-        """Return a client's options. The endpoints default to those in the flags."""
+        """Return the client options. If ``endpoints`` is empty, the endpoints are taken from the flags."""
         user, password = self.credentials
         anonymous, token = self.anonymous_options(endpoints), self.flags.auth_jwt_token
         return replace(anonymous, user=user, password=password, token=token)
 
     def anonymous_options(self, endpoints: Sequence[str] = ()) -> ClientOptions:
-        """Return the options of a client that does not log in."""
+        """Return the options for a client that does not log in."""
         flags = self._connection_flags()
         return ClientOptions(
             endpoints=tuple(endpoints) or self.endpoints,
@@ -231,7 +255,7 @@ class Cli:
 
     @property
     def credentials(self) -> tuple[str, str]:
-        """The user name and password. If no password was given, the user is prompted once."""
+        """The user name and password. Prompts for the password on first access if it was not supplied."""
         if self._credentials is None:
             user, password = self.flags.user, self.flags.password
             if self.flags.auth_jwt_token:
@@ -245,18 +269,18 @@ class Cli:
 
     @property
     def client(self) -> Client:
-        """The client of this run."""
+        """The client for this invocation, created on first use."""
         if not self._clients:
             self._clients.append(self.connected(self.options()))
         return self._clients[0]
 
     def client_of(self, endpoint: str) -> Client:
-        """Return an additional client for one endpoint. The caller closes it."""
+        """Return a separate client for a single endpoint. The caller must close it."""
         return self.connected(self.options((endpoint,)))
 
     @staticmethod
     def connected(options: ClientOptions) -> Client:
-        """Return a connected client. A wrong port is reported immediately instead of after the timeout."""
+        """Return a connected client. If the port is wrong, fail immediately instead of waiting for the timeout."""
         if all(each.startswith("tcp://") for each in options.endpoints):
             has_keys = bool(options.curve.server_keys_file)
             reason = misdirected(options.endpoints, has_keys=has_keys)
@@ -266,12 +290,12 @@ class Cli:
 
     @property
     def origin(self) -> Origin:
-        """The member that answered last."""
+        """The member that sent the most recent response."""
         return Origin(self.client.cluster_id, self.client.member_id)
 
     @property
     def is_simple(self) -> bool:
-        """Whether the output has the human-readable "simple" format."""
+        """Whether the human-readable "simple" output format is selected."""
         return self.flags.write_out == "simple"
 
     def show(self, what: Printable) -> None:
@@ -281,26 +305,26 @@ class Cli:
         emit(render(what, origin, self.flags.hex))
 
     def close(self) -> None:
-        """End the client's session."""
+        """Close the client session."""
         for client in self._clients:
             client.close()
 
 
 def emit(output: bytes) -> None:
-    """Write to stdout and flush, so that the reader of a pipe gets each response immediately."""
+    """Write to stdout and flush, so that each response appears immediately even when output is piped."""
     sys.stdout.flush()
     sys.stdout.buffer.write(output)
     sys.stdout.buffer.flush()
 
 
 def read_stdin() -> bytes:
-    """Return all of stdin."""
+    """Read stdin until EOF."""
     return sys.stdin.buffer.read()
 
 
 @contextmanager
 def opened() -> Iterator[Cli]:
-    """Yield the `Cli` of the running command."""
+    """Yield the `Cli` instance for the current command."""
     yield cast(Cli, click.get_current_context().find_root().obj)
 
 
@@ -308,7 +332,7 @@ def opened() -> Iterator[Cli]:
 
 
 def global_options(*, with_environment: bool) -> list[click.Option]:
-    """Return the global flags as click options that record their own values."""
+    """Return the global flags as click options whose callbacks store their values in the `Cli` instance."""
     options = []
     for name, kind, text in _GLOBALS:
         variable = _PREFIX + name.upper().replace("-", "_")
@@ -339,7 +363,7 @@ def _note(context: click.Context, option: click.Parameter, value: object) -> Non
 
 
 class CtlCommand(click.Command):
-    """A command that also accepts the global flags, and stores the arguments after ``--`` separately."""
+    """A command that accepts the global flags and keeps any arguments after ``--`` separate."""
 
     def __init__(self, *arguments: Any, keeps_rest: bool = False, **settings: Any) -> None:  # noqa: ANN401 - click's own signature
         """Add the global flags."""
@@ -348,11 +372,13 @@ class CtlCommand(click.Command):
         self.params.extend(global_options(with_environment=False))
 
     def format_epilog(self, ctx: click.Context, formatter: click.HelpFormatter) -> None:
-        """Tell the user where to find the flags that this help omits."""
-        formatter.write("\nEvery command also takes the flags that 'zetcdctl options' lists.\n")
+        """Append a note that explains how to list the global flags."""
+        formatter.write(
+            "\nUse 'zetcdctl options' for a list of global flags, which apply to all commands.\n"
+        )
 
     def parse_args(self, ctx: click.Context, args: list[str]) -> list[str]:
-        """Parse ``args``. If the command runs another program, leave out what follows ``--``."""
+        """Parse ``args``. If the command runs another program, set aside the arguments after ``--``."""
         args = with_flag_values(self, ctx, args)
         rest: list[str] = []
         if self.keeps_rest and "--" in args:
@@ -363,10 +389,10 @@ class CtlCommand(click.Command):
 
 
 def with_flag_values(command: click.Command, context: click.Context, args: list[str]) -> list[str]:
-    """Rewrite ``--flag=true`` and ``--flag=false``, which Go accepts but click does not.
+    """Rewrite ``--flag=true`` and ``--flag=false``, because click does not accept this Go syntax.
 
-    The first becomes ``--flag``. The second becomes ``--no-flag`` if the flag defaults to on, and is dropped
-    otherwise. For a global flag, the false value is recorded.
+    ``--flag=true`` becomes ``--flag``. ``--flag=false`` becomes ``--no-flag`` if the flag is enabled by default, and is
+    dropped otherwise. Global flags are set to false directly.
     """
     flags = {
         name: each
@@ -400,10 +426,10 @@ def rest_of_line() -> list[str]:
 
 
 def command(name: str, **settings: Any) -> Callable[[Callable[..., int | None]], CtlCommand]:  # noqa: ANN401 - click's own signature
-    """Turn a function into a zetcdctl command."""
+    """Return a decorator that turns a function into a zetcdctl command."""
     return click.command(name, cls=CtlCommand, **settings)
 
 
 def environment(name: str) -> str:
-    """Return one of etcdctl's environment variables, or "" if it is not set."""
+    """Return the value of an etcdctl environment variable, or "" if it is not set."""
     return os.environ.get(_PREFIX + name, "")

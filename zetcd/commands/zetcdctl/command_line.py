@@ -1,4 +1,4 @@
-"""Dispatches zetcdctl's commands to their modules, and turns errors into exit codes."""
+"""Dispatches zetcdctl commands and maps errors to exit codes."""
 
 from __future__ import annotations
 
@@ -14,7 +14,7 @@ from zetcd.commands.zetcdctl.exits import CtlError, Exit
 from zetcd.commands.zetcdctl.groups import CtlGroup
 from zetcd.errors import AuthFailed, NotConnected, ZetcdError
 
-#: Maps each command to its module and attribute, which are imported on first use.
+#: Maps each command name to the module and attribute that implement it. Modules are imported on first use.
 _COMMANDS: Final = {
     "alarm": "alarm:alarm",
     "auth": "auth:auth",
@@ -53,13 +53,13 @@ _COMMANDS: Final = {
 
 
 class LazyGroup(CtlGroup):
-    """The commands of zetcdctl, imported one at a time."""
+    """The top-level zetcdctl command group, which imports each command on demand."""
 
     def list_commands(self, ctx: click.Context) -> list[str]:
         return list(_COMMANDS)
 
     def get_command(self, ctx: click.Context, cmd_name: str) -> click.Command | None:
-        """Return the command with this name, or None if there is none."""
+        """Return the command with the given name, or None if it does not exist."""
         place = _COMMANDS.get(cmd_name)
         if place is None:
             return None
@@ -85,7 +85,7 @@ root: Final = LazyGroup(
 
 
 def run(arguments: list[str]) -> int:
-    """Run one command line; return the exit code."""
+    """Run zetcdctl with the given arguments and return the exit code."""
     cli = Cli()
     try:
         result = root.main(arguments, prog_name="zetcdctl", standalone_mode=False, obj=cli)
@@ -103,7 +103,8 @@ def run(arguments: list[str]) -> int:
     except (KeyboardInterrupt, click.Abort):
         return Exit.INTERRUPTED
     except BrokenPipeError:
-        # Discard further output. The reader has closed the pipe, so even the flush at exit would fail.
+        # The pipe was closed by the reading process. Discard any further output, because even the final flush on exit
+        # would fail.
         os.dup2(os.open(os.devnull, os.O_WRONLY), sys.stdout.fileno())
         return Exit.IO
     except OSError as error:
@@ -114,7 +115,7 @@ def run(arguments: list[str]) -> int:
 
 
 def _in_gos_words(error: click.ClickException) -> str:
-    """Describe a usage error in etcdctl's words."""
+    """Format a usage error to match etcdctl's wording."""
     if isinstance(error, click.NoSuchOption):
         name = error.option_name
         is_long = name.startswith("--")

@@ -1,8 +1,8 @@
-"""The command ``console``, a local proxy that forwards a browser's requests with the client certificate.
+"""The ``console`` command, a local proxy that forwards browser requests using the client certificate.
 
-The proxy listens on loopback under a random path, so that other local users and other web pages cannot use the
-certificate. The certificate does not log the browser in: the page asks for a password. Each request gets its own
-connection, and the response is streamed back.
+The proxy listens on the loopback interface and requires a random path prefix, so that other local users and other
+websites cannot use the certificate. The certificate does not log the user in, so the console still prompts for a
+password. Each request is forwarded over a new connection, and the response is streamed back.
 """
 
 from __future__ import annotations
@@ -22,42 +22,45 @@ from zetcd.commands.zetcdctl.exits import CtlError, Exit, bad_arguments
 
 _HOST: Final = "127.0.0.1"
 _READ_BYTES: Final = 65_536
-#: Timeout for the headers of a request. Browsers open connections before they need them.
+#: The timeout for receiving request headers. Browsers may open a connection well before they send a request.
 _HEAD_SECONDS: Final = 30.0
-#: Connections beyond this limit are closed immediately. A browser opens six.
+#: Connections beyond this limit are closed immediately. A browser typically opens six connections.
 _CONNECTIONS_MAX: Final = 128
 _REPLACED: Final = (b"host", b"origin", b"connection", b"referer", b"cookie")
 
 Streams = tuple[asyncio.StreamReader, asyncio.StreamWriter]
 
 
-@command("console", short_help="Serves the console on this machine, with the certificate in use")
+@command("console", short_help="Serves the web console locally, using your client certificate")
 @click.option(
     "--port",
     default=2383,
     type=click.IntRange(0, 65535),
-    help="local port of the console (default 2383); 0 picks a free port",
+    help="local port to serve the console on, or 0 to pick a free port (default 2383)",
 )
 @click.pass_obj
 def console(cli: Cli, *, port: int) -> None:
-    """Print an address on 127.0.0.1, and serve the console there until Ctrl-C. Needs no quorum.
+    """Serve the web console through a local proxy.
 
-    The browser needs no certificate. If there are users, the page asks for a password.
+    This command prints a URL on 127.0.0.1 and serves the console there until you press Ctrl-C. It works without a
+    quorum, and you do not need to install a certificate in your browser. If authentication is enabled, the console
+    prompts for a password.
     """
     cli.check()
     if not cli.is_web:
         raise bad_arguments(
-            f"--endpoints has {cli.endpoints[0]}, must be http://HOST:2379 or https://HOST:2379 for the console"
+            "the console requires --endpoints of the form http://HOST:2379 or https://HOST:2379, got "
+            f"{cli.endpoints[0]}"
         )
     asyncio.run(_Proxy(cli).run(port))
 
 
 class _Proxy:
-    """One run of the command."""
+    """A local HTTP proxy that forwards console requests to a member."""
 
     def __init__(self, cli: Cli) -> None:
         options = cli.anonymous_options()
-        #: The members' addresses, starting with the one that answered last.
+        #: The member addresses, with the most recently reached member first.
         self._members = [parse_web_address(each) for each in options.endpoints]
         self._seconds = options.connect_timeout
         self._tls = tls_context(options.tls)
@@ -72,29 +75,34 @@ class _Proxy:
         except OSError as error:
             raise CtlError(f"--port {port}: {error.strerror}", Exit.IO) from None
         address = f"http://{_HOST}:{server.sockets[0].getsockname()[1]}{self._prefix.decode()}"
-        emit(f"The console is at {address}/console/\nCtrl-C ends it.\n".encode())
-        # Avoid `serve_forever`, because it waits for open watches when it is cancelled.
+        emit(f"The console is at {address}/console/\nPress Ctrl-C to stop.\n".encode())
+        # Avoid `serve_forever`, because it waits for open watches to finish when it is canceled.
         with closing(server):
             await asyncio.Event().wait()
 
     async def _check(self) -> None:
-        """Verify that a member serves the page, so that errors appear here instead of in the browser."""
+        """Check that a member is serving the console, so that errors appear in the terminal, not the browser."""
         member, status = await self._page_status()
         for _ in range(len(self._members) - 1):
             if status.startswith(b"HTTP/"):
                 break
-            # Try the other members first, because this one may be paused although it accepts connections.
+            # Move this member to the end of the list. It accepts connections, but its process may be paused.
             self._members.sort(key=member.__eq__)
             member, status = await self._page_status()
         if not status.startswith(b"HTTP/"):
-            advice = "check its scheme, --cert and --key"
-            raise CtlError(f"{member} does not answer: {advice}", Exit.BAD_CONNECTION)
+            advice = "check the URL scheme, --cert and --key"
+            raise CtlError(f"{member} is not responding: {advice}", Exit.BAD_CONNECTION)
         if status.split()[1:2] != [b"200"]:
             answer = status.decode("latin-1").strip()
-            raise CtlError(f"{member} answers {answer!r}: check its console setting")
+            raise CtlError(
+                f"{member} responded with {answer!r}; check the console setting on that member"
+            )
 
     async def _page_status(self) -> tuple[WebAddress, bytes]:
-        """Return the first member that accepts a connection, and the first line of its page, if any."""
+        """Request the console page from the first reachable member.
+
+        Return the member and the HTTP status line, which is empty if there was no response.
+        """
         member, (reader, writer) = await self._connect()
         request = h11.Request(method="GET", target="/console/", headers=[("host", _HOST)])
         with closing(writer), suppress(OSError):
@@ -103,7 +111,7 @@ class _Proxy:
         return member, b""
 
     async def _connect(self) -> tuple[WebAddress, Streams]:
-        """Return the first member that accepts a connection."""
+        """Connect to the first reachable member, and return its address and the connection's streams."""
         failures = []
         for member in tuple(self._members):
             tls = self._tls if member.scheme == "https" else None
@@ -115,17 +123,19 @@ class _Proxy:
             else:
                 self._members.sort(key=member.__ne__)
                 return member, streams
-        raise CtlError(f"no endpoint answers: {'; '.join(failures)}", Exit.BAD_CONNECTION)
+        raise CtlError(
+            f"cannot connect to any endpoint: {'; '.join(failures)}", Exit.BAD_CONNECTION
+        )
 
     async def _accept(self, reader: asyncio.StreamReader, writer: asyncio.StreamWriter) -> None:
         self._connections += 1
-        # Suppress cancellation too, or asyncio would log every open connection on Ctrl-C.
+        # Also suppress cancellation, because asyncio would otherwise log an error for every open connection on Ctrl-C.
         with closing(writer), suppress(OSError, asyncio.CancelledError):
             try:
                 if self._connections <= _CONNECTIONS_MAX:
                     await self._serve(reader, writer)
             except h11.RemoteProtocolError:
-                writer.write(_refusal(400, "This is not an HTTP request."))
+                writer.write(_refusal(400, "Invalid HTTP request."))
             except CtlError as error:
                 writer.write(_refusal(502, str(error)))
             finally:
@@ -141,7 +151,7 @@ class _Proxy:
         prefix, target = request.target[: len(self._prefix)], request.target[len(self._prefix) :]
         is_known = secrets.compare_digest(prefix, self._prefix)
         if not (is_known and target.startswith((b"/console/", b"/v3/"))):
-            writer.write(_refusal(404, "Open the address that zetcdctl console has printed."))
+            writer.write(_refusal(404, "Use the URL printed by zetcdctl console."))
             return
         member, (answer, upstream) = await self._connect()
         with closing(upstream):
@@ -152,7 +162,7 @@ class _Proxy:
 
 
 async def _copy(source: asyncio.StreamReader, target: asyncio.StreamWriter) -> None:
-    """Copy until one side ends, and then close the target."""
+    """Copy data until either connection is closed, and then close the target."""
     with closing(target), suppress(OSError):
         while data := await source.read(_READ_BYTES):
             target.write(data)
@@ -160,7 +170,7 @@ async def _copy(source: asyncio.StreamReader, target: asyncio.StreamWriter) -> N
 
 
 def _head(request: h11.Request, target: bytes, member: WebAddress) -> bytes:
-    """Rewrite a request's headers as the member's own page would send them, and disable keep-alive."""
+    """Rewrite the request headers so that the member sees a same-origin request, and disable keep-alive."""
     lines = [b"%b %b HTTP/1.1" % (request.method, target)]
     lines += [b"%b: %b" % (name, value) for name, value in request.headers if name not in _REPLACED]
     own = f"host: {member.authority}\r\norigin: {member}\r\nconnection: close\r\n\r\n"
@@ -168,6 +178,6 @@ def _head(request: h11.Request, target: bytes, member: WebAddress) -> bytes:
 
 
 def _refusal(status: int, text: str) -> bytes:
-    """Return an error response whose body ends when the connection closes."""
+    """Build a plain-text HTTP error response. Closing the connection marks the end of the body."""
     headers = "content-type: text/plain; charset=utf-8\r\nconnection: close"
     return f"HTTP/1.1 {status} \r\n{headers}\r\n\r\n{text}\n".encode()

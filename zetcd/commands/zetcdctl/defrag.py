@@ -1,4 +1,4 @@
-"""The command ``defrag``, which returns the free pages of members' stores to the file system."""
+"""The ``defrag`` command, which releases free pages in each member's store to the file system."""
 
 from __future__ import annotations
 
@@ -13,11 +13,14 @@ from zetcd.common.go_text import duration_text
 from zetcd.errors import ZetcdError
 
 
-@command("defrag", short_help="Defragments the storage of the members with given endpoints")
+@command("defrag", short_help="Defragments the storage of the members at the given endpoints")
 @click.option("--cluster", is_flag=True, help="use all endpoints from the cluster member list")
 @click.pass_obj
 def defrag(cli: Cli, *, cluster: bool) -> None:
-    """Defragment each endpoint's store, one after the other; none of them stops meanwhile."""
+    """Defragment each endpoint's store, one at a time.
+
+    Members keep serving requests during defragmentation.
+    """
     cli.check()
     failures = 0
     for url in endpoints_of(cli, is_cluster=cluster):

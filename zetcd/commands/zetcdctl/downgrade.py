@@ -1,4 +1,4 @@
-"""The commands that prepare or cancel a downgrade to the previous release."""
+"""Commands for preparing or canceling a downgrade to the previous release."""
 
 from __future__ import annotations
 
@@ -24,24 +24,28 @@ def downgrade() -> None:
 def _ask(cli: Cli, action: DowngradeAction, arguments: tuple[str, ...]) -> DowngradeResponse:
     wanted = 0 if action is DowngradeAction.CANCEL else 1
     if len(arguments) != wanted:
-        what = "the target version as its argument" if wanted else "no argument"
+        what = "the target version as its argument" if wanted else "no arguments"
         raise bad_arguments(f"downgrade {action.name.lower()} command requires {what}")
     return cli.client.call(
         DowngradeRequest(action, *arguments), DowngradeResponse, timeout=cli.timeout_of_long_call()
     )
 
 
-@command("validate", short_help="Checks that the cluster can be downgraded to a version")
+@command("validate", short_help="Checks whether the cluster can be downgraded to the given version")
 @click.argument("arguments", nargs=-1, metavar="TARGET_VERSION")
 @click.pass_obj
 def validate(cli: Cli, arguments: tuple[str, ...]) -> None:
-    """Check the version and the store's room, and change nothing."""
+    """Check whether a downgrade is possible.
+
+    This command validates the target version and checks that the store has enough space. It makes no changes.
+    """
     _ask(cli, DowngradeAction.VALIDATE, arguments)
     emit(b"Downgrade validate success\n")
 
 
 @command(
-    "enable", short_help="Prepares a downgrade to a version, and waits until the cluster is ready"
+    "enable",
+    short_help="Prepares a downgrade to the given version and waits until the cluster is ready",
 )
 @click.argument("arguments", nargs=-1, metavar="TARGET_VERSION")
 @click.option(
@@ -49,11 +53,15 @@ def validate(cli: Cli, arguments: tuple[str, ...]) -> None:
     type=duration,
     default="10m",
     metavar="DURATION",
-    help="how long to wait until all members are ready; 0 = do not wait",
+    help="how long to wait for all members to be ready (0 returns immediately)",
 )
 @click.pass_obj
 def enable(cli: Cli, arguments: tuple[str, ...], wait: float) -> None:
-    """Make the members drop all that the previous release cannot read. Running it again continues to wait."""
+    """Prepare the cluster for a downgrade.
+
+    Members discard anything that the previous release cannot read. If the command exits before they are ready, run it
+    again to resume waiting.
+    """
     if not _ask(cli, DowngradeAction.ENABLE, arguments).is_enabled:
         emit(b"Nothing to prepare: the cluster writes only formats that the target version reads\n")
     elif wait:
@@ -63,17 +71,22 @@ def enable(cli: Cli, arguments: tuple[str, ...], wait: float) -> None:
 
 
 def _wait_until_ready(cli: Cli, seconds: float) -> str:
-    """Wait until the downgrade is ready, and return the message that says so. Progress goes to stderr."""
+    """Wait until the cluster is ready to downgrade, and return the confirmation message.
+
+    Progress is printed to stderr.
+    """
     deadline, said = time.monotonic() + seconds, ""
     while True:
-        # Check every verdict, because the leader may already run the previous release.
+        # Check the verdicts from all members, because the leader may already be running the previous release.
         verdicts = [each.verdict for each in survey(cli) if each.verdict is not None]
         found = {each.code: printable(each.text) for one in verdicts for each in one.findings}
         if READY in found and WAITING not in found:
             return found[READY]
-        reason = found.get(WAITING, "No endpoint reports a downgrade.")
+        reason = found.get(WAITING, "No endpoint is reporting a downgrade in progress.")
         if time.monotonic() >= deadline:
-            raise CtlError(f"{reason} The members continue; run this command again to wait")
+            raise CtlError(
+                f"{reason} Preparation continues in the background; run this command again to keep waiting"
+            )
         if reason != said:
             sys.stderr.write(f"Waiting: {reason}\n")
             said = reason
@@ -84,7 +97,10 @@ def _wait_until_ready(cli: Cli, seconds: float) -> str:
 @click.argument("arguments", nargs=-1, metavar="")
 @click.pass_obj
 def cancel(cli: Cli, arguments: tuple[str, ...]) -> None:
-    """Stay with this release: earlier ones refuse the data again."""
+    """Cancel the downgrade and remain on the current release.
+
+    Earlier releases will no longer accept the cluster's data.
+    """
     _ask(cli, DowngradeAction.CANCEL, arguments)
     emit(b"Downgrade cancel success\n")
 

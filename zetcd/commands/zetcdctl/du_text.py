@@ -1,4 +1,4 @@
-"""The human-readable output of ``du``: a table of the largest children, and its progress."""
+"""Formats the human-readable output of ``du``, including the size table and the progress line."""
 
 from __future__ import annotations
 
@@ -15,12 +15,12 @@ _NUMBERS: Final = ("keys", "live_bytes", "old_revisions", "history_bytes")
 
 
 def key_text(key: bytes) -> str:
-    """Format a key as one unambiguous line without terminal control characters."""
+    """Format a key as a single unambiguous line, escaping any terminal control characters."""
     return printable(key.replace(b"\\", b"\\\\").decode("utf-8", "backslashreplace"))
 
 
 def size_text(size: int) -> str:
-    """Format a size in the largest unit that gives a value of at least 1.
+    """Format a byte count using the largest unit for which the value is at least 1.
 
     >>> size_text(1023), size_text(1536), size_text(5 << 30)
     ('1023 B', '1.5 KiB', '5.0 GiB')
@@ -30,17 +30,17 @@ def size_text(size: int) -> str:
 
 
 def progress_text(total: ChildSize, keys_left: int) -> str:
-    """Describe the progress of the count."""
+    """Return a progress line showing how much data has been scanned so far."""
     percent = min(99, 100 * total.keys // max(1, total.keys + keys_left))
     return f"{percent} %: {counted(total.keys, 'key', 'keys')}, {size_text(size_of(total))} so far"
 
 
 def du_lines(largest: Largest, separator: bytes, program: str = "zetcdctl") -> list[str]:
-    """Return the table, followed by the ``program`` command that breaks down the largest child."""
+    """Return the lines of the size table, followed by a suggested command for inspecting the largest child."""
     total, children = largest.total, largest.children
     if not children:
-        where = f" begins with {key_text(total.key)}" if total.key else " exists"
-        return [f"No key that you may read{where}."]
+        where = f" starts with {key_text(total.key)}" if total.key else " exists"
+        return [f"No readable key{where}."]
     named = [(each, _name(each, separator)) for each in children]
     if others := largest.child_count - len(children):
         rest = [getattr(total, at) - sum(getattr(each, at) for each in children) for at in _NUMBERS]
@@ -81,4 +81,8 @@ def _next_step(child: ChildSize, separator: bytes, program: str) -> list[str]:
         words.append(f"--separator={shell_word(separator)}")
     if child.key.startswith(b"-"):
         words.append("--")
-    return ["", "To look into the largest:", f"    {' '.join(words)} {shell_word(child.key)}"]
+    return [
+        "",
+        "For a breakdown of the largest prefix, run:",
+        f"    {' '.join(words)} {shell_word(child.key)}",
+    ]

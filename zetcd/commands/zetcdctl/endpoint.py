@@ -1,4 +1,4 @@
-"""The ``endpoint`` commands, which query each endpoint separately and in turn."""
+"""The ``endpoint`` commands, which query each endpoint individually."""
 
 from __future__ import annotations
 
@@ -28,7 +28,7 @@ from zetcd.errors import PermissionDenied, ZetcdError
 
 T = TypeVar("T")
 
-#: The key that etcdctl reads to see whether an endpoint serves; it need not exist.
+#: The key that etcdctl reads to check an endpoint's health. The key does not have to exist.
 _HEALTH_KEY: Final = b"health"
 
 
@@ -36,15 +36,18 @@ _HEALTH_KEY: Final = b"health"
 @click.option("--cluster", is_flag=True, help="use all endpoints from the cluster member list")
 @click.pass_obj
 def endpoint(cli: Cli, *, cluster: bool) -> None:
-    """Query each endpoint separately, or each member with --cluster."""
+    """Query each endpoint individually.
+
+    Use --cluster to query all members of the cluster.
+    """
     cli.is_for_cluster = cluster
 
 
 def endpoints_of(cli: Cli, *, is_cluster: bool) -> tuple[str, ...]:
-    """Return the endpoints given, or those of all members.
+    """Return the endpoints of all members if ``is_cluster`` is true, or the configured endpoints otherwise.
 
     Raises:
-        CtlError: two members advertise the same address, so one of them would answer for both.
+        CtlError: two members advertise the same address, so requests for both would reach the same member.
     """
     if not is_cluster:
         return cli.endpoints
@@ -56,27 +59,30 @@ def endpoints_of(cli: Cli, *, is_cluster: bool) -> tuple[str, ...]:
     if shared:
         setting = "advertise-client-urls" if cli.is_web else "advertise-native-client-urls"
         raise CtlError(
-            f"several members advertise the same endpoint: {'; '.join(shared)}; "
-            f"set {setting} of each member to its own address, or name all members in --endpoints"
+            f"several members advertise the same endpoint: {'; '.join(shared)}; set {setting} to a unique "
+            "address on each member, or list all members in --endpoints"
         )
     if not owners:
         other = "tcp://" if cli.is_web else "http:// or https://"
-        raise CtlError(f"no member advertises such an endpoint; try {other} endpoints")
+        raise CtlError(f"no member advertises an endpoint for this protocol; try {other} endpoints")
     return tuple(owners)
 
 
-@command("health", short_help="Checks the healthiness of endpoints")
+@command("health", short_help="Checks the health of endpoints")
 @click.option("--cluster", is_flag=True, help="use all endpoints from the cluster member list")
 @click.pass_obj
 def health(cli: Cli, *, cluster: bool) -> None:
-    """Read through each endpoint as through the cluster, and look for alarms."""
+    """Check the health of each endpoint.
+
+    This command performs a linearizable read on each endpoint and checks for active alarms.
+    """
     cli.check()
     urls = endpoints_of(cli, is_cluster=cluster or cli.is_for_cluster)
-    cli.options()  # Asks for a password, if need be, before there are threads.
+    cli.options()  # Prompt for the password, if needed, before starting any threads.
     with ThreadPoolExecutor(len(urls)) as threads:
         healths = tuple(threads.map(lambda url: _health(cli, url), urls))
     if cli.is_simple:
-        # Like etcdctl, print healthy endpoints to stdout and the others to stderr.
+        # Like etcdctl, print healthy endpoints to stdout and unhealthy ones to stderr.
         for each in healths:
             _show_health(cli, each)
     else:
@@ -90,7 +96,7 @@ def _health(cli: Cli, url: str) -> Health:
     error = ""
     try:
         with cli.client_of(url) as client:
-            with suppress(PermissionDenied):  # It was the cluster that refused, so it works.
+            with suppress(PermissionDenied):  # A denial still shows that the cluster is up.
                 client.get(_HEALTH_KEY)
             took = time.monotonic() - begun
             error = _alarms(client)
@@ -100,7 +106,7 @@ def _health(cli: Cli, url: str) -> Health:
 
 
 def _alarms(client: Client) -> str:
-    """Return the active alarms, named as etcdctl names them."""
+    """Return a description of the active alarms in etcdctl's format."""
     try:
         alarms = client.alarm_list().alarms
     except ZetcdError:
@@ -120,7 +126,10 @@ def _show_health(cli: Cli, each: Health) -> None:
 @click.option("--cluster", is_flag=True, help="use all endpoints from the cluster member list")
 @click.pass_obj
 def status(cli: Cli, *, cluster: bool) -> None:
-    """Show version, size, leadership and log positions."""
+    """Show the status of each endpoint.
+
+    The output includes the version, database size, leadership status and log indexes.
+    """
     cli.check()
     urls = endpoints_of(cli, is_cluster=cluster or cli.is_for_cluster)
 
@@ -135,7 +144,9 @@ def status(cli: Cli, *, cluster: bool) -> None:
 
 @command("hashkv", short_help="Prints the KV history hash for each endpoint")
 @click.option("--cluster", is_flag=True, help="use all endpoints from the cluster member list")
-@click.option("--rev", type=number, default=0, help="maximum revision to hash (0: all)")
+@click.option(
+    "--rev", type=number, default=0, help="maximum revision to hash (0 hashes all revisions)"
+)
 @click.pass_obj
 def hashkv(cli: Cli, *, cluster: bool, rev: int) -> None:
     """Show the hash of the key-value history."""
@@ -154,7 +165,7 @@ def hashkv(cli: Cli, *, cluster: bool, rev: int) -> None:
 def _ask_each(
     cli: Cli, urls: tuple[str, ...], what: str, ask: Callable[[str, Client], T]
 ) -> tuple[list[T], ZetcdError | None]:
-    """Query every endpoint. Report those that do not answer on stderr, and return the last error."""
+    """Query every endpoint, printing failures to stderr. Return the results and the last error, if any."""
     found: list[T] = []
     last_error: ZetcdError | None = None
     for url in urls:

@@ -1,4 +1,4 @@
-"""Defines zetcdctl's exit codes, which match etcdctl's, and the exception that carries one."""
+"""Defines zetcdctl's error type and exit codes. The codes are the same as etcdctl's."""
 
 from __future__ import annotations
 
@@ -6,7 +6,7 @@ from enum import IntEnum
 
 
 class Exit(IntEnum):
-    """etcdctl's exit codes."""
+    """The exit codes used by etcdctl."""
 
     SUCCESS = 0
     ERROR = 1
@@ -19,10 +19,10 @@ class Exit(IntEnum):
 
 
 class CtlError(Exception):
-    """Ends the command with a message on stderr and an exit code."""
+    """Raised to abort a command with an error message on stderr and the given exit code."""
 
     def __init__(self, message: str, code: int = Exit.ERROR) -> None:
-        """Create the error. Its message is printed after ``Error: ``."""
+        """Initialize the error. The message is printed with the prefix ``Error: ``."""
         super().__init__(message)
         self.code = code
 

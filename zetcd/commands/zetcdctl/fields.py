@@ -1,4 +1,4 @@
-"""The format "fields": one name and value per line, bytes quoted as Go does."""
+"""The "fields" output format, which prints one field per line and quotes byte strings as Go does."""
 
 from __future__ import annotations
 
@@ -39,7 +39,7 @@ from zetcd.messages.lease import LeaseGrantResponse, LeaseKeepAliveResponse, Lea
 from zetcd.messages.limits import LimitListResponse
 from zetcd.messages.watch import WatchResponse
 
-#: Nested responses have no origin, because only the outer response names the member.
+#: The empty origin used for nested responses. Only the top-level response identifies the member.
 _NESTED: Final = Origin()
 
 
@@ -191,7 +191,8 @@ def _statuses(statuses: StatusList, _origin: Origin) -> list[str]:
         lines.append(_line("RaftAppliedIndex", response.raft_applied_index))
         lines.append(_line("Errors", f"[{' '.join(response.errors)}]"))
         lines.append(_line("Endpoint", quote(status.endpoint)))
-        # These describe a downgrade of etcd's version, which zetcd never changes.
+        # These fields refer to etcd version downgrades. They are constant because the etcd version that zetcd reports
+        # never changes.
         lines.append(_line("DowngradeTargetVersion", quote("")))
         lines.append(_line("DowngradeEnabled", False))
         lines.append("")

@@ -1,4 +1,4 @@
-"""Resolves a command by its name, or by an unambiguous prefix of it."""
+"""Resolves commands by their full name or an unambiguous prefix."""
 
 from __future__ import annotations
 
@@ -10,10 +10,10 @@ import click
 from zetcd.commands.zetcdctl.cli import global_options, with_flag_values
 from zetcd.commands.zetcdctl.exits import CtlError
 
-#: Maximum edit distance at which a name is treated as a typo.
+#: The maximum edit distance for an unknown command name to be considered a typo.
 _DISTANCE_MAX: Final = 2
-#: Newer commands that share a prefix with older ones. The prefix still selects the older command, because scripts
-#: may use it.
+#: Newer commands that share a prefix with older ones. The shared prefix still resolves to the older command, so that
+#: existing scripts keep working.
 _LATER: Final = (
     *(("zetcdctl", each) for each in ("status", "children", "history", "overview")),
     ("zetcdctl", "console"),
@@ -25,22 +25,22 @@ class CtlGroup(click.Group):
     """A group of subcommands that also accepts the global flags."""
 
     def __init__(self, *arguments: Any, **settings: Any) -> None:  # noqa: ANN401 - click's own signature
-        """Add the global flags, unless the group already has them with their environment variables."""
+        """Add the global flags, unless they are already defined, as they are on the root group."""
         super().__init__(*arguments, **settings)
         if not any(each.name == "endpoints" for each in self.params):
             self.params.extend(global_options(with_environment=False))
 
     def parse_args(self, ctx: click.Context, args: list[str]) -> list[str]:
-        """Parse ``args`` up to the command."""
+        """Parse the arguments that precede the subcommand."""
         return super().parse_args(ctx, with_flag_values(self, ctx, args))
 
     def format_options(self, ctx: click.Context, formatter: click.HelpFormatter) -> None:
-        """List the commands before the options, because users look for the commands first."""
+        """List commands before options, because that is what users look for first."""
         self.format_commands(ctx, formatter)
         click.Command.format_options(self, ctx, formatter)
 
     def full_name(self, ctx: click.Context, typed: str) -> str | None:
-        """Return the command that ``typed`` names or unambiguously abbreviates; None if there is none."""
+        """Expand a command name or unambiguous prefix to the full name. Return None if there is no unique match."""
         names = self.list_commands(ctx)
         if typed in names:
             return typed
@@ -52,14 +52,14 @@ class CtlGroup(click.Group):
     def resolve_command(
         self, ctx: click.Context, args: list[str]
     ) -> tuple[str | None, click.Command | None, list[str]]:
-        """Find the command that the first argument names.
+        """Look up the command specified by the first argument.
 
         Raises:
             CtlError: the name is unknown or ambiguous.
         """
         name = self.full_name(ctx, args[0])
         if name is None and ctx.resilient_parsing:
-            return None, None, args  # A shell completes a line that is not ready.
+            return None, None, args  # Partial input is expected during shell completion.
         if name is None:
             raise CtlError(self._unknown(ctx, args[0]))
         return name, self.get_command(ctx, name), args[1:]
@@ -74,7 +74,7 @@ class CtlGroup(click.Group):
 
 
 def similar(typed: str, names: Iterable[str]) -> list[str]:
-    """Return the names that the user may have meant: those with this prefix, or with a similar spelling.
+    """Suggest command names that start with ``typed`` or are spelled similarly.
 
     >>> similar("gte", ["get", "put", "member"]), similar("com", ["compaction", "completion"])
     (['get'], ['compaction', 'completion'])

@@ -1,7 +1,8 @@
 """The "json" format, which has the same field names and encoding as etcdctl's JSON output.
 
-Bytes are base64, numbers are plain JSON numbers, and zero values are omitted where etcd omits them. As in etcdctl,
-lease and watch responses follow the types of etcd's Go client rather than its proto files.
+Byte strings are base64-encoded, numbers are plain JSON numbers, and zero values are omitted wherever etcd omits them.
+As in etcdctl, lease and watch responses are modeled on the types in etcd's Go client rather than on the protobuf
+definitions.
 """
 
 from __future__ import annotations
@@ -56,7 +57,7 @@ Fields: TypeAlias = "dict[str, Json]"
 
 
 def render(what: Printable, origin: Origin, is_hex: bool) -> bytes:
-    """Render a result as one line of JSON."""
+    """Render a result as a single line of JSON."""
     if isinstance(what, MemberListResponse):
         shape: Json = _members(what.header, what.members, origin, is_hex)
     elif isinstance(what, MemberChange):
@@ -106,7 +107,7 @@ def _kv(kv: KeyValue) -> Fields:
 
 
 def _headed(header: ResponseHeader, origin: Origin | None, **fields: Json) -> Fields:
-    """Return the fields, preceded by a header. ``origin`` is None for a response inside a transaction."""
+    """Prepend a response header to the fields. ``origin`` is None for responses nested in a transaction."""
     shown: Fields = (
         _without_zeros(revision=header.revision) if origin is None else _header(header, origin)
     )
@@ -200,7 +201,7 @@ def _members(
     of_response: ResponseHeader, listed: Sequence[Member], origin: Origin, is_hex: bool
 ) -> Fields:
     header = _header(of_response, origin)
-    # Headers about the cluster carry no revision in etcd.
+    # etcd omits the revision from the headers of membership responses.
     header.pop("revision", None)
     if is_hex:
         header["cluster_id"] = f"{origin.cluster_id:x}"

@@ -1,4 +1,4 @@
-"""Runs put, get, del and compaction, alone and as lines of a transaction."""
+"""The put, get, del and compaction commands. The first three can also be used in a transaction."""
 
 from __future__ import annotations
 
@@ -49,7 +49,7 @@ _TARGETS: Final = {
 
 
 class PutFlags(TypedDict):
-    """Parameters of put."""
+    """The parameters of ``put``."""
 
     arguments: tuple[bytes, ...]
     lease: int
@@ -59,7 +59,10 @@ class PutFlags(TypedDict):
 
 
 def put_request(stdin: bytes | None, **flags: Unpack[PutFlags]) -> PutRequest:
-    """Build a put request. The value defaults to ``stdin``, which is None if there is no input."""
+    """Build a put request.
+
+    If no value is specified, it is taken from ``stdin``. ``stdin`` is None when no input is available.
+    """
     arguments = flags["arguments"]
     if flags["ignore_value"] and len(arguments) == 2:
         raise bad_arguments("put command needs only 1 argument when 'ignore-value' is set")
@@ -67,7 +70,7 @@ def put_request(stdin: bytes | None, **flags: Unpack[PutFlags]) -> PutRequest:
     if flags["ignore_value"]:
         value = b""
     elif not value and len(arguments) == 1:
-        value = None  # Nothing came from stdin: an empty value must be given as one.
+        value = None  # Empty stdin counts as missing. An empty value must be passed explicitly.
     if not 1 <= len(arguments) <= 2 or value is None:
         raise bad_arguments("put command needs 1 argument and input from stdin or 2 arguments")
     return PutRequest(
@@ -82,16 +85,21 @@ def put_request(stdin: bytes | None, **flags: Unpack[PutFlags]) -> PutRequest:
 
 @command("put", short_help="Puts the given key into the store")
 @click.argument("arguments", nargs=-1, type=raw_bytes, metavar="KEY [VALUE]")
-@click.option("--lease", type=lease_id, default=0, help="lease ID (in hexadecimal) to attach")
+@click.option(
+    "--lease", type=lease_id, default=0, help="lease ID (in hexadecimal) to attach to the key"
+)
 @click.option("--prev-kv", is_flag=True, help="return the previous key-value pair")
 @click.option("--ignore-value", is_flag=True, help="update the key using its current value")
 @click.option("--ignore-lease", is_flag=True, help="update the key using its current lease")
 @click.option(
-    "--ttl", type=number, help="seconds after which the key expires, unless it is put again"
+    "--ttl", type=number, help="expire the key after this many seconds, unless it is written again"
 )
 @click.pass_obj
 def put(cli: Cli, *, ttl: int | None, **flags: Unpack[PutFlags]) -> None:
-    """Write a key; without a value, stdin is the value."""
+    """Set the value of a key.
+
+    If VALUE is omitted, it is read from standard input.
+    """
     cli.check()
     if ttl is not None and (flags["lease"] or flags["ignore_lease"]):
         raise bad_arguments(
@@ -131,7 +139,7 @@ class GetFlags(TypedDict):
 
 
 def get_request(**flags: Unpack[GetFlags]) -> RangeRequest:
-    """Return the request of a get."""
+    """Build the range request for a ``get`` command."""
     if flags["prefix"] and flags["from_key"]:
         raise bad_arguments(
             "`--prefix` and `--from-key` cannot be set at the same time, choose one"
@@ -198,18 +206,24 @@ def key_range(
 @click.option("--sort-by", default="", help="sort target: CREATE, KEY, MODIFY, VALUE or VERSION")
 @click.option("--limit", type=number, default=0, help="maximum number of results")
 @click.option("--prefix", is_flag=True, help="get keys with matching prefix")
-@click.option("--from-key", is_flag=True, help="get keys that are >= the given key")
-@click.option("--rev", type=number, default=0, help="revision to read at")
+@click.option(
+    "--from-key", is_flag=True, help="get keys that are greater than or equal to the given key"
+)
+@click.option("--rev", type=number, default=0, help="revision at which to read the keys")
 @click.option("--keys-only", is_flag=True, help="get only the keys")
 @click.option("--count-only", is_flag=True, help="get only the count")
-@click.option("--print-value-only", is_flag=True, help="only write values")
+@click.option("--print-value-only", is_flag=True, help="print only the values")
 @click.option("--min-create-rev", type=number, default=0, help="minimum create revision")
 @click.option("--max-create-rev", type=number, default=0, help="maximum create revision")
 @click.option("--min-mod-rev", type=number, default=0, help="minimum modification revision")
 @click.option("--max-mod-rev", type=number, default=0, help="maximum modification revision")
 @click.pass_obj
 def get(cli: Cli, **flags: Unpack[GetFlags]) -> None:
-    """Read a key, the keys from KEY to RANGE_END, or those of a prefix."""
+    """Get a key or a range of keys.
+
+    Specify RANGE_END to get the keys in the range [KEY, RANGE_END), or use --prefix to get all keys that start with
+    KEY.
+    """
     cli.check()
     request = get_request(**flags)
     if flags["count_only"] and cli.flags.write_out not in ("fields", "json"):
@@ -227,7 +241,7 @@ def get(cli: Cli, **flags: Unpack[GetFlags]) -> None:
 
 
 class DeleteFlags(TypedDict):
-    """Parameters of del."""
+    """The parameters of ``del``."""
 
     arguments: tuple[bytes, ...]
     prefix: bool
@@ -237,7 +251,7 @@ class DeleteFlags(TypedDict):
 
 
 def delete_request(**flags: Unpack[DeleteFlags]) -> DeleteRangeRequest:
-    """Return the request of a deletion."""
+    """Build the delete request for a ``del`` command."""
     if flags["prefix"] and flags["from_key"]:
         raise bad_arguments(
             "`--prefix` and `--from-key` cannot be set at the same time, choose one"
@@ -254,12 +268,18 @@ def delete_request(**flags: Unpack[DeleteFlags]) -> DeleteRangeRequest:
 @command("del", short_help="Removes the specified key or range of keys")
 @click.argument("arguments", nargs=-1, type=raw_bytes, metavar="KEY [RANGE_END]")
 @click.option("--prefix", is_flag=True, help="delete keys with matching prefix")
-@click.option("--from-key", is_flag=True, help="delete keys that are >= the given key")
-@click.option("--range", is_flag=True, help="delete range of keys")
+@click.option(
+    "--from-key", is_flag=True, help="delete keys that are greater than or equal to the given key"
+)
+@click.option("--range", is_flag=True, help="delete a range of keys")
 @click.option("--prev-kv", is_flag=True, help="return the deleted key-value pairs")
 @click.pass_obj
 def delete(cli: Cli, **flags: Unpack[DeleteFlags]) -> None:
-    """Delete a key, the keys from KEY to RANGE_END, or those of a prefix."""
+    """Delete a key or a range of keys.
+
+    Specify RANGE_END to delete the keys in the range [KEY, RANGE_END), or use --prefix to delete all keys that start
+    with KEY.
+    """
     cli.check()
     cli.show(cli.client.call(delete_request(**flags), DeleteRangeResponse))
 
@@ -269,10 +289,15 @@ def delete(cli: Cli, **flags: Unpack[DeleteFlags]) -> None:
 
 @command("compaction", short_help="Compacts the event history")
 @click.argument("arguments", nargs=-1, metavar="REVISION")
-@click.option("--physical", is_flag=True, help="wait until all old revisions are removed")
+@click.option(
+    "--physical", is_flag=True, help="wait until all old revisions have been physically removed"
+)
 @click.pass_obj
 def compaction(cli: Cli, arguments: tuple[str, ...], *, physical: bool) -> None:
-    """Drop the history before REVISION; "current" stands for the newest revision."""
+    """Discard the key history before REVISION.
+
+    Specify "current" to compact up to the latest revision.
+    """
     cli.check()
     if len(arguments) != 1:
         raise bad_arguments("compaction command needs 1 argument")
@@ -281,7 +306,7 @@ def compaction(cli: Cli, arguments: tuple[str, ...], *, physical: bool) -> None:
     except ValueError as error:
         raise bad_arguments(f"bad revision ({error})") from None
     if revision is None:
-        # Use a linearizable read, because the member that answers may be behind.
+        # Use a linearizable read, because the member that handles the request may be lagging.
         revision = cli.client.call(
             RangeRequest(b"\0", count_only=True), RangeResponse
         ).header.revision
@@ -293,5 +318,5 @@ def compaction(cli: Cli, arguments: tuple[str, ...], *, physical: bool) -> None:
         cli.show(response)
 
 
-#: Commands that may be lines of a transaction.
+#: The commands that are allowed inside a transaction.
 PARSERS: Final[dict[str, CtlCommand]] = {"put": put, "get": get, "del": delete}

@@ -1,7 +1,7 @@
-"""Prints the largest prefixes after a verdict that reports a lack of space.
+"""Prints the largest key prefixes when the health verdict reports low space.
 
-The verdict names no keys, because anybody may read it. The prefixes are requested separately, with the user's own
-permissions.
+Health verdicts never include key names, because they are visible to everyone. The prefixes are fetched in separate
+requests that are subject to the user's permissions.
 """
 
 from __future__ import annotations
@@ -22,13 +22,14 @@ from zetcd.messages.browse import ChildSize, SizesRequest, SizesResponse
 from zetcd.messages.request_text import printable
 
 _SHOWN: Final = 3
-#: If one prefix (such as ``/registry/``) holds at least this share of the data, its children are shown instead.
+#: If a single prefix, such as ``/registry/``, accounts for at least this fraction of the data, its children are shown
+#: instead.
 _NEARLY_ALL: Final = 0.9
 _DEPTH_MAX: Final = 3
 
 
 def show_largest_prefixes(cli: Cli, verdict: Verdict) -> None:
-    """Print the largest prefixes if space is short, as far as they can be found within the command's timeout."""
+    """Print the largest prefixes if space is low. The search is bounded by the command timeout."""
     flags = cli.flags
     is_short = any(each.code in SPACE_CODES for each in verdict.findings)
     would_prompt = flags.user and ":" not in flags.user and not flags.password
@@ -36,7 +37,8 @@ def show_largest_prefixes(cli: Cli, verdict: Verdict) -> None:
         return
     deadline = time.monotonic() + flags.command_timeout
     shown: list[ChildSize] = []
-    # Ignore errors, because this list is optional. The verdict suggests `zetcdctl du`, which will report them.
+    # Ignore errors, because this list is optional. The verdict already recommends running `zetcdctl du`, which will
+    # report any errors.
     with suppress(ZetcdError):
         prefix = b""
         for _ in range(_DEPTH_MAX):
@@ -53,7 +55,10 @@ def show_largest_prefixes(cli: Cli, verdict: Verdict) -> None:
 
 
 def _largest(client: Client, prefix: bytes, deadline: float) -> Largest:
-    """Return the largest children of a prefix. The result is incomplete if its ``request`` is not None."""
+    """Return the largest children of a prefix.
+
+    If the result's ``request`` field is not None, the result is incomplete.
+    """
     largest = Largest(SizesRequest(prefix, b"/", serializable=True), _SHOWN)
     while largest.request is not None and (left := deadline - time.monotonic()) > 0:
         largest.add(client.call(largest.request, SizesResponse, left))

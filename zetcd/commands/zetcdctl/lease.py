@@ -1,4 +1,4 @@
-"""The commands about leases."""
+"""Commands for managing leases."""
 
 from __future__ import annotations
 
@@ -14,7 +14,10 @@ from zetcd.errors import LeaseNotFound, NotConnected, ZetcdError
 
 @click.group("lease", cls=CtlGroup, short_help="Lease related commands")
 def lease() -> None:
-    """Grant, renew, revoke and list leases; ids are hexadecimal."""
+    """Grant, renew, revoke and list leases.
+
+    Lease IDs are written in hexadecimal.
+    """
 
 
 def _code(error: ZetcdError) -> Exit:
@@ -31,7 +34,7 @@ def _only(arguments: tuple[str, ...], name: str) -> str:
 @click.argument("arguments", nargs=-1, metavar="TTL")
 @click.pass_obj
 def grant(cli: Cli, arguments: tuple[str, ...]) -> None:
-    """Create a lease of TTL seconds."""
+    """Create a lease with the given TTL, in seconds."""
     cli.check()
     if len(arguments) != 1:
         raise bad_arguments("lease grant command needs TTL argument")
@@ -50,7 +53,7 @@ def grant(cli: Cli, arguments: tuple[str, ...]) -> None:
 @click.argument("arguments", nargs=-1, metavar="LEASE")
 @click.pass_obj
 def revoke(cli: Cli, arguments: tuple[str, ...]) -> None:
-    """End a lease and delete its keys."""
+    """Revoke a lease and delete all keys attached to it."""
     cli.check()
     lease_id = parse_lease(_only(arguments, "revoke"))
     try:
@@ -65,7 +68,7 @@ def revoke(cli: Cli, arguments: tuple[str, ...]) -> None:
 @click.option("--keys", is_flag=True, help="get keys attached to this lease")
 @click.pass_obj
 def timetolive(cli: Cli, arguments: tuple[str, ...], *, keys: bool) -> None:
-    """Show the remaining time of a lease."""
+    """Show the time remaining on a lease."""
     cli.check()
     lease_id = parse_lease(_only(arguments, "timetolive"))
     cli.show(TimeToLive(cli.client.time_to_live(lease_id, keys=keys), keys))
@@ -74,17 +77,20 @@ def timetolive(cli: Cli, arguments: tuple[str, ...], *, keys: bool) -> None:
 @command("list", short_help="List all active leases")
 @click.pass_obj
 def list_leases(cli: Cli) -> None:
-    """List the leases."""
+    """List all active leases."""
     cli.check()
     cli.show(cli.client.leases())
 
 
 @command("keep-alive", short_help="Keeps leases alive (renew)")
 @click.argument("arguments", nargs=-1, metavar="LEASE")
-@click.option("--once", is_flag=True, help="renew once and exit")
+@click.option("--once", is_flag=True, help="renew the lease once and exit")
 @click.pass_obj
 def keep_alive(cli: Cli, arguments: tuple[str, ...], *, once: bool) -> None:
-    """Renew a lease until it ends or the command is interrupted."""
+    """Keep a lease alive by renewing it periodically.
+
+    The command runs until you interrupt it, or until the lease expires or is revoked.
+    """
     cli.check()
     lease_id = parse_lease(_only(arguments, "keep-alive"))
     if once:

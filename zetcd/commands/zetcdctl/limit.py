@@ -1,4 +1,4 @@
-"""The commands that set, remove and list the limits of users and prefixes."""
+"""Commands for setting, removing and listing limits on users and prefixes."""
 
 from __future__ import annotations
 
@@ -25,14 +25,17 @@ _SIZES: Final = ("bytes", "write-rate", "response-bytes")
 
 @click.group("limit", cls=CtlGroup, short_help="Limit related commands")
 def limit() -> None:
-    """Limit what a user may use, or what everybody together may use below a prefix."""
+    """Manage resource limits for users and key prefixes.
+
+    A prefix limit applies to the combined usage of all users under that prefix.
+    """
 
 
 def _place(name: str, arguments: tuple[bytes, ...]) -> Limit:
-    """Return an empty limit for the user or prefix that the arguments name."""
+    """Return an empty `Limit` for the user or prefix specified in the arguments."""
     if len(arguments) != 2 or arguments[0] not in {b"user", b"prefix"} or not arguments[1]:
         raise bad_arguments(
-            f"limit {name} command requires user NAME or prefix KEY as its arguments"
+            f"limit {name} command requires either 'user NAME' or 'prefix KEY' as its arguments"
         )
     kind, place = arguments
     if kind == b"prefix":
@@ -45,56 +48,69 @@ def _title(place: Limit) -> bytes:
 
 
 def _number(flag: str, text: str | None) -> int:
-    """Parse a numeric flag; return 0 if it is not given. Byte sizes may have a unit."""
+    """Parse a numeric flag, or return 0 if it is not set. Byte sizes may have a unit suffix."""
     if text is None:
         return 0
     found = re.fullmatch(r"(\d{1,18})([KMGT]iB)?", text, re.ASCII)
     number = int(found[1]) * _UNITS[found[2] or ""] if found else 0
     if not number or (found and found[2] and flag not in _SIZES):
-        example = "a number of at least 1" + (", as 500000 or 64MiB" if flag in _SIZES else "")
-        raise bad_arguments(f"--{flag} is {text!r}, must be {example}")
+        example = "a positive integer" + (
+            (" with an optional unit, such as 500000 or 64MiB") if flag in _SIZES else ""
+        )
+        raise bad_arguments(f"--{flag} must be {example}, got {text!r}")
     return number
 
 
-@command("set", short_help="Sets the limit of a user or a prefix, replacing any earlier limit")
+@command("set", short_help="Sets or replaces the limit for a user or prefix")
 @click.argument("arguments", nargs=-1, type=raw_bytes, metavar="{user NAME | prefix KEY}")
-@click.option("--requests", metavar="N", help="maximum requests per second, at each gateway")
-@click.option("--watches", metavar="N", help="maximum open watches, at each gateway")
-@click.option("--leases", metavar="N", help="maximum leases of a user")
+@click.option(
+    "--requests", metavar="N", help="maximum number of requests per second on each gateway"
+)
+@click.option("--watches", metavar="N", help="maximum number of open watches on each gateway")
+@click.option("--leases", metavar="N", help="maximum number of leases that the user can hold")
 @click.option(
     "--keys",
     metavar="N",
-    help="maximum keys below the prefix, or in the ranges that the user may write",
+    help="maximum number of keys under the prefix, or in the ranges that the user can write to",
 )
 @click.option(
     "--bytes",
     metavar="SIZE",
-    help="maximum bytes of the keys that --keys counts, with their newest values",
+    help="maximum total size in bytes of keys and their latest values (applies to the same keys as --keys)",
 )
 @click.option(
-    "--write-rate", metavar="SIZE", help="maximum bytes written per second, at each gateway"
+    "--write-rate",
+    metavar="SIZE",
+    help="maximum number of bytes written per second on each gateway",
 )
 @click.option(
-    "--request-keys", metavar="N", help="maximum keys that one request of a user may visit"
+    "--request-keys",
+    metavar="N",
+    help="maximum number of keys that the user can scan in a single request",
 )
 @click.option(
     "--response-bytes",
     metavar="SIZE",
-    help="maximum bytes of keys and values in one response to a user",
+    help="maximum total size in bytes of the keys and values returned to the user in a single response",
 )
 @click.option(
-    "--connections", metavar="N", help="maximum open connections of a user, at each gateway"
+    "--connections",
+    metavar="N",
+    help="maximum number of connections that the user can have open on each gateway",
 )
 @click.pass_obj
 def set_limit(cli: Cli, /, arguments: tuple[bytes, ...], **flags: str | None) -> None:
-    """Limit a user or a prefix; what is not given has no limit."""
+    """Set resource limits for a user or prefix.
+
+    Any resource that you do not specify is unlimited.
+    """
     cli.check()
     place = _place("set", arguments)
     numbers = {flag: _number(flag.replace("_", "-"), text) for flag, text in flags.items()}
     if not any(numbers.values()):
         raise bad_arguments(
-            "limit set command requires --requests, --watches, --leases, --keys, --bytes or --write-rate"
-            "; or --request-keys, --response-bytes or --connections"
+            "limit set command requires at least one of --requests, --watches, --leases, --keys, --bytes, "
+            "--write-rate, --request-keys, --response-bytes or --connections"
         )
     wanted = Limit(
         place.user,
@@ -113,17 +129,17 @@ def set_limit(cli: Cli, /, arguments: tuple[bytes, ...], **flags: str | None) ->
     cli.show(AuthChanged(b"Limit of %s set" % _title(place), response.header))
 
 
-@command("remove", short_help="Removes the limit of a user or a prefix")
+@command("remove", short_help="Removes the limit for a user or prefix")
 @click.argument("arguments", nargs=-1, type=raw_bytes, metavar="{user NAME | prefix KEY}")
 @click.pass_obj
 def remove(cli: Cli, arguments: tuple[bytes, ...]) -> None:
-    """Remove a limit."""
+    """Remove the limit for a user or prefix."""
     cli.check()
     place = _place("remove", arguments)
     response = cli.client.call(LimitSetRequest(place), LimitSetResponse)
     title = _title(place)
     if response.before is None:
-        raise CtlError(f"there is no limit of {title.decode('utf-8', 'backslashreplace')}")
+        raise CtlError(f"no limit is set for {title.decode('utf-8', 'backslashreplace')}")
     cli.show(AuthChanged(b"Limit of %s removed" % title, response.header))
 
 
@@ -131,10 +147,10 @@ def remove(cli: Cli, arguments: tuple[bytes, ...]) -> None:
 @click.argument("arguments", nargs=-1, metavar="")
 @click.pass_obj
 def list_limits(cli: Cli, arguments: tuple[str, ...]) -> None:
-    """List the limits of users and prefixes."""
+    """List all user and prefix limits."""
     cli.check()
     if arguments:
-        raise bad_arguments("limit list command requires no arguments")
+        raise bad_arguments("limit list command does not accept any arguments")
     cli.show(cli.client.call(LimitListRequest(), LimitListResponse))
 
 

@@ -1,4 +1,4 @@
-"""The commands ``lock`` and ``elect``, which hold a lock or the leadership until they are stopped."""
+"""The ``lock`` and ``elect`` commands, which hold a lock or leadership until interrupted."""
 
 from __future__ import annotations
 
@@ -24,12 +24,12 @@ _LOST: Final = "session expired"
 
 
 class _Stopped(BaseException):
-    """A signal asked the command to stop. This is not an error, so error handlers do not catch it."""
+    """Raised on a termination signal. This is not an error, so error handlers do not catch it."""
 
 
 @contextmanager
 def _stoppable() -> Iterator[None]:
-    """Raise `_Stopped` if a termination signal arrives while the block runs."""
+    """Raise `_Stopped` if a termination signal is received inside the ``with`` block."""
 
     def stop(_number: int, _frame: FrameType | None) -> None:
         raise _Stopped
@@ -50,12 +50,13 @@ def _stoppable() -> Iterator[None]:
 @click.argument(
     "arguments", nargs=-1, metavar="NAME [PROGRAM ARGUMENTS ...]", type=click.UNPROCESSED
 )
-@click.option("--ttl", type=number, default=10, help="timeout for session, in seconds")
+@click.option("--ttl", type=number, default=10, help="session timeout in seconds")
 @click.pass_obj
 def lock(cli: Cli, arguments: tuple[str, ...], *, ttl: int) -> int:
-    """Hold a lock while a program runs, or until interrupted; the program's exit code is ours.
+    """Hold a lock while a program runs, or until interrupted.
 
-    The program sees ETCD_LOCK_KEY and ETCD_LOCK_REV, the fencing token.
+    If PROGRAM is given, it runs with the environment variables ETCD_LOCK_KEY (the lock key) and ETCD_LOCK_REV (the
+    fencing token), and zetcdctl exits with the program's exit code.
     """
     cli.check()
     if not arguments:
@@ -77,7 +78,7 @@ def lock(cli: Cli, arguments: tuple[str, ...], *, ttl: int) -> int:
 
 
 def _hold_lock(cli: Cli, session: LeaseSession, held: Lock) -> int:
-    """Print the key and wait until the lease is lost or a signal comes."""
+    """Print the lock key, then block until the lease is lost or a signal is received."""
     response = cli.client.get(held.key)
     if not response.kvs:
         raise CtlError("lock lost on init")
@@ -102,10 +103,14 @@ def _run(held: Lock, program: Sequence[str]) -> int:
 
 @command("elect", short_help="Observes and participates in leader election")
 @click.argument("arguments", nargs=-1, metavar="NAME [PROPOSAL]")
-@click.option("-l", "--listen", is_flag=True, help="observation mode")
+@click.option("-l", "--listen", is_flag=True, help="observe the election instead of campaigning")
 @click.pass_obj
 def elect(cli: Cli, arguments: tuple[str, ...], *, listen: bool) -> None:
-    """Campaign with a proposal and lead until interrupted; with --listen, print each leader."""
+    """Campaign in a leader election, or observe one.
+
+    The command campaigns with PROPOSAL as its value and, once elected, remains the leader until interrupted. With
+    --listen, it prints each new leader instead of campaigning.
+    """
     cli.check()
     if not 1 <= len(arguments) <= 2:
         raise bad_arguments(

@@ -1,4 +1,7 @@
-"""Starts zetcdctl. Imports are delayed until the command is known, because they dominate its run time."""
+"""The entry point of zetcdctl.
+
+Imports account for most of the run time, so they are deferred until the command is known.
+"""
 
 from __future__ import annotations
 
@@ -10,7 +13,7 @@ from importlib import import_module
 from zetcd.commands.zetcdctl.member_profile import member_profile
 from zetcd.commands.zetcdctl.quick_get import quick_get
 
-# Importing typing would add milliseconds to a quick read.
+# Avoid importing `typing`, which would add milliseconds to the fast path for reads.
 TYPE_CHECKING = False
 if TYPE_CHECKING:
     from zetcd.commands.zetcdctl.command_line import root, run
@@ -26,11 +29,12 @@ def __getattr__(name: str) -> object:
 
 
 def main() -> None:
-    """Run the process's command line."""
+    """Run zetcdctl with the arguments in ``sys.argv``."""
     arguments = sys.argv[1:]
     code = None if member_profile() else quick_get(arguments, os.environ)
     if code is None:
-        # Imported objects live as long as the process, so garbage collection would only cost time.
+        # Objects created during import live until the process exits, so garbage collection would be a waste of time
+        # here.
         gc.disable()
         from zetcd.commands.zetcdctl.secrecy import keep_secrets  # noqa: PLC0415 - see the module
 

@@ -1,4 +1,4 @@
-"""The commands about members and leadership."""
+"""Commands for managing cluster membership and leadership."""
 
 from __future__ import annotations
 
@@ -17,20 +17,22 @@ from zetcd.common.go_text import parse_uint, quote
 from zetcd.errors import NotSupportedForLearner, ZetcdError
 from zetcd.messages.cluster import Member
 
-#: A hexadecimal number with at least this many digits is taken as an id, without fetching the member list.
+#: A hexadecimal number with at least this many digits is assumed to be a member id, so the member list is not fetched.
 _ID_DIGITS_MIN: Final = 13
 
 
 @click.group("member", cls=CtlGroup, short_help="Membership related commands")
 def member() -> None:
-    """List and change the members of the cluster."""
+    """Manage cluster membership."""
 
 
 @command("list", short_help="Lists all members in the cluster")
-@click.option("--consistency", default="l", help="linearizable (l) or serializable (s)")
+@click.option(
+    "--consistency", default="l", help="read consistency: linearizable (l) or serializable (s)"
+)
 @click.pass_obj
 def list_members(cli: Cli, *, consistency: str) -> None:
-    """List the members."""
+    """List all members of the cluster."""
     cli.check()
     if consistency not in ("l", "s"):
         raise bad_arguments(f'unknown consistency flag "{consistency}"')
@@ -41,17 +43,19 @@ def _cluster_id(cli: Cli) -> int:
     return cli.origin.cluster_id
 
 
-@command("add", short_help="Adds a member into the cluster")
+@command("add", short_help="Adds a member to the cluster")
 @click.argument("arguments", nargs=-1, metavar="NAME")
-@click.option("--peer-urls", default="", help="comma separated peer URLs of the new member")
+@click.option(
+    "--peer-urls", default="", help="comma-separated list of peer URLs for the new member"
+)
 @click.option(
     "--learner",
     is_flag=True,
-    help="add the member as a learner, which receives the log but does not vote",
+    help="add the member as a learner, which replicates the log but does not vote",
 )
 @click.pass_obj
 def add_member(cli: Cli, arguments: tuple[str, ...], *, peer_urls: str, learner: bool) -> None:
-    """Add a member, and say what to start it with."""
+    """Add a member and print the settings needed to start it."""
     cli.check()
     if not arguments:
         raise bad_arguments("member name not provided")
@@ -68,7 +72,10 @@ def add_member(cli: Cli, arguments: tuple[str, ...], *, peer_urls: str, learner:
 @click.argument("arguments", nargs=-1, metavar="MEMBER")
 @click.pass_obj
 def remove_member(cli: Cli, arguments: tuple[str, ...]) -> None:
-    """Remove a member for good, given by its name or its ID."""
+    """Permanently remove a member from the cluster.
+
+    MEMBER is the member's name or ID.
+    """
     cli.check()
     member_id = _member_id(cli, arguments)
     response = cli.client.member_remove(member_id)
@@ -77,10 +84,15 @@ def remove_member(cli: Cli, arguments: tuple[str, ...]) -> None:
 
 @command("update", short_help="Updates a member in the cluster")
 @click.argument("arguments", nargs=-1, metavar="MEMBER")
-@click.option("--peer-urls", default="", help="comma separated peer URLs of the member")
+@click.option(
+    "--peer-urls", default="", help="comma-separated list of new peer URLs for the member"
+)
 @click.pass_obj
 def update_member(cli: Cli, arguments: tuple[str, ...], *, peer_urls: str) -> None:
-    """Tell the cluster where a member, given by its name or its ID, is reached."""
+    """Update a member's peer URLs.
+
+    MEMBER is the member's name or ID.
+    """
     cli.check()
     urls = _urls(peer_urls)
     member_id = _member_id(cli, arguments)
@@ -92,7 +104,10 @@ def update_member(cli: Cli, arguments: tuple[str, ...], *, peer_urls: str) -> No
 @click.argument("arguments", nargs=-1, metavar="MEMBER")
 @click.pass_obj
 def promote_member(cli: Cli, arguments: tuple[str, ...]) -> None:
-    """Make a voter of a learner, given by its name or its ID."""
+    """Promote a learner to a voting member.
+
+    MEMBER is the learner's name or ID.
+    """
     cli.check()
     member_id = _member_id(cli, arguments)
     response = cli.client.member_promote(member_id)
@@ -112,10 +127,10 @@ def _member_id(cli: Cli, arguments: tuple[str, ...]) -> int:
 
 
 def _id_of(cli: Cli, text: str, error_text: str) -> int:
-    """Return the id of the member that the argument identifies, matching ids first and then names.
+    """Resolve a command-line argument to a member id, matching ids first and then names.
 
-    A member that has not started has no name, so its host name is matched instead. Note that a name such as ``db1`` is
-    also a valid hexadecimal id. An unknown id is passed on, and the cluster refuses it.
+    A member has no name until it starts, so unstarted members are matched by host name. Note that a name such as
+    ``db1`` is also a valid hexadecimal id. An unknown id is returned as is, for the cluster to reject.
     """
     number, reason = None, ""
     try:
@@ -129,9 +144,9 @@ def _id_of(cli: Cli, text: str, error_text: str) -> int:
     except ZetcdError as error:
         if number is not None:
             raise
-        # For compatibility, use the same exit code as the releases that did not accept member names.
+        # For compatibility, use the same exit code as earlier releases, which did not accept member names.
         raise bad_arguments(
-            f"cannot look up the name {quote(text)}: {error}; if it was meant as an ID: {error_text}"
+            f"cannot look up member name {quote(text)}: {error}; parsing it as an ID also failed: {error_text}"
         ) from error
     named = [each.id for each in members if text and each.name == text]
     unstarted = [each for each in members if not each.name]
@@ -142,13 +157,16 @@ def _id_of(cli: Cli, text: str, error_text: str) -> int:
         return named[0]
     if named:
         ids = ", ".join(f"{each:x}" for each in named)
-        raise bad_arguments(f"several members are named {quote(text)}: give one of the IDs {ids}")
+        raise bad_arguments(
+            f"more than one member is named {quote(text)}; specify one of these IDs instead: {ids}"
+        )
     if unstarted:
         listed = ", ".join(
             f"{each.id:x} at {quote(','.join(each.peer_urls))}" for each in unstarted
         )
         raise bad_arguments(
-            f"no member is named {quote(text)}. A member has no name until it has started, so give its ID: {listed}"
+            f"no member is named {quote(text)}. Members that have not started yet have no name and must be "
+            f"specified by ID: {listed}"
         )
     known = ", ".join(quote(each.name) if each.name else f"{each.id:x}" for each in members)
     raise bad_arguments(f"{error_text} ({reason}), expecting ID in Hex or a name: {known}")
@@ -175,7 +193,10 @@ for each_command in (
 @click.argument("arguments", nargs=-1, metavar="MEMBER")
 @click.pass_obj
 def move_leader(cli: Cli, arguments: tuple[str, ...]) -> None:
-    """Transfer leadership to a member, given by its name or its ID; must reach the leader."""
+    """Transfer leadership to another member.
+
+    MEMBER is the name or ID of the new leader. The endpoints must include the current leader.
+    """
     cli.check()
     if len(arguments) != 1:
         raise bad_arguments("move-leader command needs 1 argument")
@@ -186,7 +207,7 @@ def move_leader(cli: Cli, arguments: tuple[str, ...]) -> None:
             try:
                 leader_id = client.status().leader
             except NotSupportedForLearner:
-                continue  # It has refused the log-in, and does not lead.
+                continue  # A learner rejects logins and cannot be the leader.
             except ZetcdError as error:
                 failure = failure or error
                 continue

@@ -1,4 +1,7 @@
-"""Provides root with the local member's endpoint and certificate as defaults, on machines set up by ``zetcd init``."""
+"""Default connection settings for root on machines that were set up by ``zetcd init``.
+
+The defaults are the local member's endpoint and certificate.
+"""
 
 from __future__ import annotations
 
@@ -12,7 +15,10 @@ PROFILE: Final = "/etc/zetcd/root.env"
 
 
 def member_profile(path: str = PROFILE) -> dict[str, str]:
-    """Return the defaults of global flags by their names; empty if this user cannot read the file."""
+    """Return default values for the global flags, keyed by flag name.
+
+    The result is empty if the current user cannot read the profile.
+    """
     try:
         with open(path, encoding="utf-8") as file:  # noqa: PTH123 - a quick get does not load pathlib
             variables = dict(line.strip().partition("=")[::2] for line in file)

@@ -1,4 +1,4 @@
-"""The command ``make-mirror``, which copies keys to another cluster and then keeps copying their changes."""
+"""The ``make-mirror`` command, which copies keys to another cluster and then keeps them up to date."""
 
 from __future__ import annotations
 
@@ -17,19 +17,19 @@ from zetcd.commands.zetcdctl.exits import bad_arguments
 from zetcd.common.scalars import Revision
 from zetcd.messages.kv import DeleteRangeRequest, Event, EventType, PutRequest
 
-#: The number of keys that are read per request.
+#: The number of keys to read per request.
 _PAGE_KEYS: Final = 1_000
-#: The size limit of a transaction during the initial copy, which is below any ``max-request-bytes``. A single large
-#: value may exceed it.
+#: The maximum transaction size during the initial copy, chosen to stay below the destination's ``max-request-bytes``. A
+#: single large value may exceed this limit.
 _BATCH_BYTES: Final = 1024 * 1024
-#: How often the number of copied changes is printed.
+#: How often to print the number of changes copied so far.
 _REPORT_SECONDS: Final = 30.0
 
 Change = PutRequest | DeleteRangeRequest
 
 
 class MirrorFlags(TypedDict):
-    """Parameters of make-mirror."""
+    """The command-line options for ``make-mirror``."""
 
     prefix: bytes
     dest_prefix: bytes
@@ -46,7 +46,7 @@ class MirrorFlags(TypedDict):
 
 @dataclass(slots=True)
 class Mirror:
-    """Copies the keys below ``prefix``, replacing that prefix with ``new_prefix``."""
+    """Copies the keys under ``prefix``, replacing that prefix with ``new_prefix``."""
 
     source: Client
     target: Client
@@ -57,7 +57,7 @@ class Mirror:
     _report_at: float = field(default_factory=lambda: time.monotonic() + _REPORT_SECONDS)
 
     def copy_keys(self) -> Revision:
-        """Copy the existing keys; return the revision at which they were read."""
+        """Copy the existing keys and return the revision at which they were read."""
         key, range_end = prefix_range(self.prefix)
         revision, has_more = 0, True
         while has_more:
@@ -72,7 +72,7 @@ class Mirror:
         return revision
 
     def follow(self, start: Revision) -> None:
-        """Copy every change from ``start`` on, grouped by revision, until an error occurs."""
+        """Mirror changes one revision at a time, beginning at ``start``, until an error occurs."""
         key, range_end = prefix_range(self.prefix)
         request = watch_request(key, range_end=range_end, start_revision=start)
         with self.source.open_watch(request) as watch:
@@ -105,7 +105,7 @@ class Mirror:
 def batches(
     changes: Iterable[Change], count_max: int, bytes_max: float = float("inf")
 ) -> Iterator[list[Change]]:
-    """Yield the changes in transactions that stay within the limits on operations and bytes."""
+    """Split the changes into batches that fit a transaction's operation count and size limits."""
     batch: list[Change] = []
     size = 0
     for change in changes:
@@ -119,34 +119,48 @@ def batches(
         yield batch
 
 
-@command("make-mirror", short_help="Makes a mirror at the destination cluster")
+@command("make-mirror", short_help="Mirrors keys to a destination cluster")
 @click.argument("destination", nargs=-1)
-@click.option("--prefix", type=raw_bytes, default=b"", help="key-value prefix to mirror")
+@click.option("--prefix", type=raw_bytes, default=b"", help="mirror only the keys with this prefix")
 @click.option(
     "--dest-prefix",
     type=raw_bytes,
     default=b"",
-    help="prefix that replaces --prefix at the destination",
+    help="prefix to use in place of --prefix in the destination cluster",
 )
-@click.option("--no-dest-prefix", is_flag=True, help="write the keys without their prefix")
+@click.option(
+    "--no-dest-prefix",
+    is_flag=True,
+    help="strip the prefix from keys written to the destination cluster",
+)
 @click.option(
     "--rev",
     type=number,
     default=0,
-    help="mirror changes from this revision on, without copying the existing keys first",
+    help="start mirroring at this revision, without copying the existing keys first",
 )
 @click.option(
-    "--max-txn-ops", type=number, default=128, help="maximum operations in one transaction"
+    "--max-txn-ops", type=number, default=128, help="maximum number of operations per transaction"
 )
-@click.option("--dest-cert", default="", help="certificate of this client for the destination")
-@click.option("--dest-key", default="", help="private key of --dest-cert")
-@click.option("--dest-cacert", default="", help="CA certificates that verify the destination")
+@click.option("--dest-cert", default="", help="client certificate file for the destination cluster")
+@click.option("--dest-key", default="", help="private key file for --dest-cert")
+@click.option(
+    "--dest-cacert",
+    default="",
+    help="CA bundle used to verify the destination cluster's certificates",
+)
 @click.option("--dest-insecure-transport/--no-dest-insecure-transport", default=True, hidden=True)
-@click.option("--dest-user", default="", help="name[:password] to log in to the destination")
-@click.option("--dest-password", default="", help="password of --dest-user")
+@click.option(
+    "--dest-user",
+    default="",
+    help="username[:password] for authenticating to the destination cluster",
+)
+@click.option("--dest-password", default="", help="password for --dest-user")
 @click.pass_obj
 def make_mirror(cli: Cli, destination: tuple[str, ...], **flags: Unpack[MirrorFlags]) -> None:
-    """Copy all keys to the cluster at DESTINATION, then every change, until interrupted.
+    """Mirror keys to the cluster at DESTINATION.
+
+    The command copies all existing keys, and then continues to copy changes until interrupted.
 
     Leases, revisions and users are not copied.
     """
@@ -162,7 +176,7 @@ def make_mirror(cli: Cli, destination: tuple[str, ...], **flags: Unpack[MirrorFl
         mirror = Mirror(
             cli.client, target.client, prefix, flags["dest_prefix"] or kept, flags["max_txn_ops"]
         )
-        # Like etcdctl, copy the existing keys first unless --rev is above 1.
+        # Like etcdctl, copy the existing keys first unless --rev is greater than 1.
         start = flags["rev"] if flags["rev"] > 1 else mirror.copy_keys() + 1
         mirror.follow(start)
     finally:

@@ -1,4 +1,4 @@
-"""Reads passwords from the terminal or stdin without showing them.
+"""Reads passwords from the terminal or stdin without echoing them.
 
 Prompts go to stderr, so that stdout contains only the command's result.
 """
@@ -24,10 +24,10 @@ def ask(question: str) -> str:
 
 
 def ask_twice(user: str) -> str:
-    """Prompt twice for a new password for ``user``, and return it.
+    """Prompt for a new password for ``user``, ask for confirmation, and return the password.
 
     Raises:
-        CtlError: the password is empty, or the two entries differ.
+        CtlError: the password is empty or does not match the confirmation.
     """
     password = ask(f"Password of {user}: ")
     if not password:
@@ -38,7 +38,7 @@ def ask_twice(user: str) -> str:
 
 
 def read_word() -> str:
-    """Return the first word of stdin's next line, "" if there is none."""
+    """Read a line from stdin and return its first word, or an empty string if the line is blank."""
     return next(iter(_line().split()), "")
 
 

@@ -1,4 +1,4 @@
-"""The printable results that all output formats share, and the selection of a format."""
+"""Defines the result types shared by all output formats, and selects the renderer for a format."""
 
 from __future__ import annotations
 
@@ -28,29 +28,32 @@ from zetcd.messages.request_text import printable
 
 
 class Origin(NamedTuple):
-    """The member that answered. etcd reports it in every response header, and the native protocol once per session."""
+    """Identifies the member that sent a response.
+
+    etcd includes these ids in every response header, whereas the native protocol sends them once per session.
+    """
 
     cluster_id: int = 0
     member_id: int = 0
 
 
 class Revoked(NamedTuple):
-    """A revoked lease."""
+    """The result of revoking a lease."""
 
     lease_id: int
     response: LeaseRevokeResponse
 
 
 class TimeToLive(NamedTuple):
-    """The remaining time of a lease."""
+    """A lease's remaining time to live."""
 
     response: LeaseTimeToLiveResponse
-    #: Whether the keys were asked for.
+    #: Whether the attached keys were requested.
     has_keys: bool
 
 
 class Health(NamedTuple):
-    """The result of one endpoint's health check."""
+    """The result of an endpoint health check."""
 
     endpoint: str
     is_healthy: bool
@@ -67,7 +70,7 @@ class EndpointStatus(NamedTuple):
 
 
 class Hash(NamedTuple):
-    """The hash of an endpoint's history."""
+    """The hash of an endpoint's key history."""
 
     endpoint: str
     origin: Origin
@@ -93,23 +96,23 @@ class HashList(NamedTuple):
 
 
 class LeaderMoved(NamedTuple):
-    """Leadership went from one member to another."""
+    """The result of a leadership transfer."""
 
     from_id: int
     to_id: int
 
 
 class MemberAdded(NamedTuple):
-    """A new member, and the settings with which to start it."""
+    """A newly added member and the settings needed to start it."""
 
     name: str
-    #: The peer URLs as the user gave them.
+    #: The peer URLs exactly as the user entered them.
     peer_urls: str
     cluster_id: int
     response: MemberAddResponse
-    #: Whether the output is for a person, who will copy settings from it.
+    #: Whether the output is intended for a user who will copy the settings by hand, rather than for a script.
     is_for_people: bool = False
-    #: Whether the new member replaces another, and keeps that member's remaining settings.
+    #: Whether the new member is a replacement, in which case it reuses the rest of the old member's settings.
     is_replacement: bool = False
 
     def initial_cluster(self) -> str:
@@ -123,17 +126,17 @@ class MemberAdded(NamedTuple):
 
 
 class MemberChange(NamedTuple):
-    """A membership change whose output only confirms that it was made."""
+    """The result of a membership change for which only a confirmation is printed."""
 
     member_id: int
-    #: The words that describe the change, such as ``removed from``.
+    #: A phrase describing the change, such as ``removed from``.
     done: str
     cluster_id: int
     response: MemberRemoveResponse | MemberUpdateResponse | MemberPromoteResponse
 
 
 class AuthChanged(NamedTuple):
-    """A change of users, roles or permissions."""
+    """The result of a change to users, roles or permissions."""
 
     #: A human-readable description of the change.
     done: bytes
@@ -141,14 +144,14 @@ class AuthChanged(NamedTuple):
 
 
 class UserRoles(NamedTuple):
-    """The roles of a user."""
+    """The roles granted to a user."""
 
     name: str
     response: UserGetResponse
 
 
 class RolePermissions(NamedTuple):
-    """What a role may do."""
+    """The permissions granted to a role."""
 
     name: str
     response: RoleGetResponse
@@ -191,7 +194,7 @@ LIMIT_COLUMNS: Final = (
 
 
 def limit_rows(response: LimitListResponse) -> list[tuple[str, ...]]:
-    """Return the table rows for limits, with the allowed amounts and any known usage."""
+    """Return a table row for each limit, showing its maximum values and, if known, the current usage."""
     rows: list[tuple[str, ...]] = []
     for use in response.limits:
         limit, least = use.limit, "" if use.is_counted else ">="
@@ -217,10 +220,10 @@ Renderer = Callable[[Printable, Origin, bool], bytes]
 
 
 def renderer_of(name: str) -> Renderer:
-    """Return the function that renders in a format: ``render(what, origin, is_hex)``.
+    """Return the ``render(what, origin, is_hex)`` function for the given output format.
 
     Raises:
-        CtlError: there is no such format.
+        CtlError: the output format is unknown.
     """
     module = _FORMATS.get(name)
     if module is None:
@@ -230,11 +233,11 @@ def renderer_of(name: str) -> Renderer:
 
 
 def unsupported(name: str) -> CtlError:
-    """Return the error for a result that the selected output format cannot show."""
+    """Return the error to raise when a result cannot be displayed in the selected output format."""
     return CtlError(f"{name} not supported as output format", Exit.BAD_FEATURE)
 
 
-# --- tables: also the rows of simple --------------------------------------------------------------
+# --- table rows, also used by the "simple" format -------------------------------------------------
 
 MEMBER_COLUMNS: Final = ("ID", "Status", "Name", "Peer Addrs", "Client Addrs", "Is Learner")
 STATUS_COLUMNS: Final = (
@@ -260,12 +263,12 @@ HASH_COLUMNS: Final = ("endpoint", "hash", "hash_revision")
 
 
 def lower(value: bool) -> str:
-    """Return a boolean as Go prints it."""
+    """Format a boolean the way Go does."""
     return "true" if value else "false"
 
 
 def member_rows(response: MemberListResponse) -> list[tuple[str, ...]]:
-    """Return the rows of a member list."""
+    """Return the table rows for ``member list``."""
     return [_member_row(member) for member in response.members]
 
 
@@ -281,7 +284,7 @@ def _member_row(member: Member) -> tuple[str, ...]:
 
 
 def status_rows(statuses: StatusList) -> list[tuple[str, ...]]:
-    """Return the rows of ``endpoint status``."""
+    """Return the table rows for ``endpoint status``."""
     return [_status_row(status) for status in statuses.items]
 
 
@@ -309,7 +312,7 @@ def _status_row(status: EndpointStatus) -> tuple[str, ...]:
 
 
 def alarm_lines(response: AlarmResponse) -> list[str]:
-    """Return a line for each alarm, as etcdctl prints it: with a space at its end."""
+    """Return one line per alarm in etcdctl's format, including the trailing space."""
     return [
         (f"memberID:{each.member_id} " if each.member_id else "") + f"alarm:{each.alarm.name} "
         for each in response.alarms
@@ -317,7 +320,7 @@ def alarm_lines(response: AlarmResponse) -> list[str]:
 
 
 def hash_rows(hashes: HashList) -> list[tuple[str, ...]]:
-    """Return the rows of ``endpoint hashkv``."""
+    """Return the table rows for ``endpoint hashkv``."""
     return [
         (each.endpoint, str(each.response.hash), str(each.response.hash_revision))
         for each in hashes.items

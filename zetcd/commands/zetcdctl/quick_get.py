@@ -1,8 +1,9 @@
-"""Reads one key at an unencrypted native endpoint without loading click, pyzmq or msgspec.
+"""A fast path for reading a single key from an unencrypted native endpoint.
 
-Importing those libraries takes longer than the rest of the command, which scripts often call in loops. This module
-handles only the successful case. On any other flag, an error or a slow member, it prints nothing and falls back to
-the regular client, which is safe because a read can be repeated. docs/protocol.md describes the frames.
+Scripts often run ``get`` in a loop, and importing click, pyzmq and msgspec takes longer than the rest of the command,
+so this module avoids them. It handles only the success case. If it encounters an unsupported flag, an error or a slow
+member, it prints nothing and falls back to the regular client. This is safe because reads can be retried. See
+docs/protocol.md for the frame format.
 """
 
 from __future__ import annotations
@@ -26,19 +27,20 @@ _Value: TypeAlias = "int | bytes | list[_Value]"
 _DEFAULT_ENDPOINT: Final = "127.0.0.1:2382"
 #: Matches only localhost and IP addresses, because a DNS lookup can block indefinitely.
 _ENDPOINT: Final = r"(?:tcp://)?(localhost|\d+\.\d+\.\d+\.\d+):(\d{1,5})"
-#: Timeout for each step. A slower member is left to the full client, which can fail over.
+#: The timeout for each step. If the member takes longer, the command falls back to the full client, which supports
+#: failover.
 PATIENCE_SECONDS: Final = 0.5
 _FRAME_BYTES_MAX: Final = 4 << 20
-#: ZMTP 3.0 (RFC 23): the greeting without security, and the flags of a frame.
+#: The ZMTP 3.0 (RFC 23) greeting for the NULL security mechanism, and the frame flags.
 _GREETING: Final = (b"\xff" + bytes(8) + b"\x7f\x03\x00NULL").ljust(64, b"\0")
 _LONG, _COMMAND = 2, 4
 _READY: Final = b"\x05READY\x0bSocket-Type\0\0\0\x06DEALER"
 #: The native frame header: magic, major version, type, flags, request id and deadline.
 _HEADER: Final = struct.Struct(">BBBBQI")
 _HELLO, _WELCOME, _REQ, _RES, _GOAWAY = 1, 2, 3, 4, 12
-#: The MessagePack encoding of a ClientHello, up to its ``client`` field.
+#: The MessagePack-encoded prefix of a ClientHello, which precedes the ``client`` field.
 _CLIENT_HELLO: Final = b"\x94\x78\x91\x00\x90"
-#: The MessagePack encoding of a RangeRequest, up to its key.
+#: The MessagePack-encoded prefix of a RangeRequest, which precedes the key.
 _RANGE_REQUEST: Final = b"\x92\x01"
 _RANGE_RESPONSE_TAG: Final = 64
 #: Maps the type byte of a MessagePack integer to the size of its value.
@@ -48,7 +50,7 @@ _BYTES: Final = {0xC4: 1, 0xC5: 2, 0xC6: 4}
 
 
 def quick_get(arguments: Sequence[str], environment: Mapping[str, str]) -> int | None:
-    """Run the command if it is a simple read, and return its exit code; otherwise return None."""
+    """Run a simple ``get`` command and return its exit code, or None if the full client is needed."""
     try:
         address, key, is_value_only = _parsed(arguments, environment)
         found = _read(address, key)
@@ -63,7 +65,7 @@ def quick_get(arguments: Sequence[str], environment: Mapping[str, str]) -> int |
     except OSError as error:
         if not isinstance(error, BrokenPipeError):
             sys.stderr.write(f"Error: {error}\n")
-        # Discard further output, because even the flush at exit would fail.
+        # Redirect stdout to /dev/null so that flushing it at exit does not fail as well.
         os.dup2(os.open(os.devnull, os.O_WRONLY), sys.stdout.fileno())
         return Exit.IO
     return Exit.SUCCESS
@@ -72,7 +74,10 @@ def quick_get(arguments: Sequence[str], environment: Mapping[str, str]) -> int |
 def _parsed(
     arguments: Sequence[str], environment: Mapping[str, str]
 ) -> tuple[tuple[str, int], bytes, bool]:
-    """Return the first endpoint, the key, and whether to print only the value. Other commands raise ValueError."""
+    """Parse a simple ``get`` command, raising ValueError for any other command.
+
+    Return the first endpoint, the key, and whether to print only the value.
+    """
     variables = {name for name in environment if name.startswith("ETCDCTL_")}
     endpoints = environment.get("ETCDCTL_ENDPOINTS", _DEFAULT_ENDPOINT)
     words: list[str] = []
@@ -91,12 +96,12 @@ def _parsed(
     addresses = [(each[1], int(each[2])) for each in matches if each and 0 < int(each[2]) < 2**16]
     is_plain = variables <= {"ETCDCTL_ENDPOINTS", "ETCDCTL_API"} and len(addresses) == len(matches)
     if command != "get" or not key or key.startswith("-") or not is_plain:
-        raise ValueError("not a plain get")
+        raise ValueError("not a simple get command")
     return addresses[0], os.fsencode(key), is_value_only
 
 
 def _read(address: tuple[str, int], key: bytes) -> list[tuple[bytes, bytes]]:
-    """Return the key with its value, or nothing if it does not exist."""
+    """Return a list containing the key-value pair, or an empty list if the key does not exist."""
     host, port = address
     client = f"zetcdctl/{__version__}".encode()
     with socket.socket() as connection, connection.makefile("rb") as incoming:
@@ -106,10 +111,10 @@ def _read(address: tuple[str, int], key: bytes) -> list[tuple[bytes, bytes]]:
         connection.sendall(_GREETING)
         greeting = incoming.read(len(_GREETING))
         if greeting[:1] + greeting[12:17] != b"\xffNULL\0":
-            raise ValueError("no unencrypted native endpoint")
+            raise ValueError("not an unencrypted native endpoint")
         connection.sendall(bytes([_COMMAND, len(_READY)]) + _READY)
         if b"ROUTER" not in _receive(incoming):
-            raise ValueError("no native endpoint")
+            raise ValueError("not a native endpoint")
         connection.sendall(_frame(_HELLO, 0, _CLIENT_HELLO + bytes([0xD9, len(client)]) + client))
         _body(incoming, _WELCOME)
         connection.sendall(_frame(_REQ, 1, _RANGE_REQUEST + b"\xc6" + len(key).to_bytes(4) + key))
@@ -120,7 +125,7 @@ def _read(address: tuple[str, int], key: bytes) -> list[tuple[bytes, bytes]]:
             return []
         case [tag, _, [[_, _, _, _, bytes(value), *_]], _, 1, *_] if tag == _RANGE_RESPONSE_TAG:
             return [(key, value)]
-    raise ValueError("not the answer to a read of one key")
+    raise ValueError("unexpected response to a single-key read")
 
 
 def _frame(kind: int, request_id: int, body: bytes) -> bytes:
@@ -132,19 +137,22 @@ def _receive(incoming: BinaryIO) -> bytes:
     size = int.from_bytes(incoming.read(8 if incoming.read(1)[0] & _LONG else 1))
     frame = incoming.read(min(size, _FRAME_BYTES_MAX))
     if len(frame) != size:
-        raise ValueError("the frame is cut or too long")
+        raise ValueError("the frame is truncated or too large")
     return frame
 
 
 def _body(incoming: BinaryIO, kind: int) -> bytes:
     frame = _receive(incoming)
     if frame[:3] != bytes([ord("Z"), 1, kind]):
-        raise ValueError("another frame came")
+        raise ValueError("received an unexpected frame")
     return frame[_HEADER.size :]
 
 
 def _decoded(body: bytes, at: int) -> tuple[_Value, int]:
-    """Return a MessagePack value and its end offset. Only small integers need to be decoded exactly."""
+    """Decode a MessagePack value and return it with its end offset.
+
+    Larger integers are skipped, because the caller only needs the values of small ones.
+    """
     first, at = body[at], at + 1
     if first < 0x80 or first >= 0xE0 or first in (0xC2, 0xC3):
         return first, at
@@ -155,7 +163,7 @@ def _decoded(body: bytes, at: int) -> tuple[_Value, int]:
         end = start + int.from_bytes(body[at:start])
         return body[start:end], end
     if not 0x90 <= first < 0xA0:
-        raise ValueError("a type that the answer to a read does not have")
+        raise ValueError("unexpected MessagePack type in a range response")
     items: list[_Value] = []
     for _ in range(first - 0x90):
         item, at = _decoded(body, at)

@@ -1,4 +1,4 @@
-"""The command ``member replace``: carries out the steps that `zetcd.health.replacement` finds."""
+"""The ``member replace`` command, which runs the steps chosen by `zetcd.health.replacement`."""
 
 from __future__ import annotations
 
@@ -37,12 +37,12 @@ from zetcd.messages.cluster import (
 )
 from zetcd.messages.request_text import printable
 
-#: How long a step must stay the same before it is trusted. A stopped member still appears to be running for one
-#: election timeout plus one report interval.
+#: How long the proposed next step must remain unchanged before the command acts on it. After a member stops, it still
+#: appears to be running for one election timeout plus one report interval.
 _SETTLE_SECONDS: Final = 2.5
-#: How long a replacement in progress tolerates consecutive errors, for example during an election.
+#: How long to keep retrying if errors persist (for example, during an election) after a replacement has started.
 _PATIENCE_SECONDS: Final = 30.0
-#: Errors which mean that the cluster has changed since the step was chosen. The next poll shows its new state.
+#: Errors indicating that the cluster has changed since the step was chosen. The next poll will pick up the new state.
 _OVERTAKEN: Final = (
     UnknownOutcome,
     LearnerNotReady,
@@ -52,38 +52,50 @@ _OVERTAKEN: Final = (
 )
 
 
-@command("replace", short_help="Replaces a member by a new one with the same name")
+@command("replace", short_help="Replaces a member with a new one of the same name")
 @click.argument("arguments", nargs=-1, metavar="MEMBER")
 @click.option(
-    "--peer-urls", default="", help="peer URLs of the new member; default: those of the old member"
+    "--peer-urls",
+    default="",
+    help="peer URLs for the new member (default: the old member's peer URLs)",
 )
-@click.option("--no-wait", is_flag=True, help="do not wait for the new member; run again later")
+@click.option(
+    "--no-wait",
+    is_flag=True,
+    help="exit without waiting for the new member; rerun the command later to finish",
+)
 @click.option("--even-if-running", is_flag=True, help="replace the member even if it is running")
 @click.pass_obj
 def replace_member(
     cli: Cli, arguments: tuple[str, ...], *, peer_urls: str, no_wait: bool, even_if_running: bool
 ) -> None:
-    """Remove MEMBER, add a learner in its place, print its configuration, wait for it and promote it.
+    """Replace a member with a new one of the same name.
 
-    Refuses if the other members would have no quorum. If it is interrupted, run it again: it resumes.
+    The command removes MEMBER, adds a learner in its place and prints the learner's configuration. It then waits for
+    the learner to catch up and promotes it.
+
+    The replacement is refused if it would leave the remaining members without a quorum. If the command is interrupted,
+    run it again to resume.
     """
     cli.check()
     if cli.flags.write_out not in ("simple", "json"):
         raise unsupported(cli.flags.write_out)
     if len(arguments) != 1:
-        raise bad_arguments("member replace needs one argument: the name or the ID of a member")
+        raise bad_arguments("member replace requires exactly one argument, the member's name or ID")
     order = Order(arguments[0], _peer_urls(peer_urls), even_if_running, program_of(cli))
     replacement = _Replacement(cli, order, waits=not no_wait)
     try:
         replacement.run()
     except KeyboardInterrupt:
-        raise CtlError(f"interrupted. To resume: {replacement.again}", Exit.INTERRUPTED) from None
+        raise CtlError(
+            f"interrupted. To resume, run: {replacement.again}", Exit.INTERRUPTED
+        ) from None
     finally:
         replacement.disconnect()
 
 
 def _peer_urls(text: str) -> tuple[str, ...]:
-    """Validate and return the peer URLs, so that a bad one is refused before the old member is removed."""
+    """Parse the peer URLs up front, so that an invalid URL is rejected before the old member is removed."""
     urls = tuple(each.strip().rstrip("/") for each in text.split(",")) if text else ()
     for url in urls:
         try:
@@ -96,21 +108,22 @@ def _peer_urls(text: str) -> tuple[str, ...]:
             is_valid = False
         if not is_valid or url.partition(":")[0] not in ("http", "https", "tcp"):
             form = "http://HOST:PORT, https://HOST:PORT or tcp://HOST:PORT"
-            raise bad_arguments(f"--peer-urls has {url!r}, must be {form}")
+            raise bad_arguments(f"invalid URL {url!r} in --peer-urls: expected {form}")
     return urls
 
 
 class _Replacement:
-    """One run of the command."""
+    """The state of a single ``member replace`` invocation."""
 
     def __init__(self, cli: Cli, order: Order, *, waits: bool) -> None:
         self._cli = cli
         self._order = order
         self._waits = waits
         self._client: Client | None = None
-        #: Whether the cluster may have been changed, by this run or by an earlier one.
+        #: Whether this run or an earlier one may have modified the cluster.
         self._has_begun = False
-        #: Whether the old member has been removed. From then on, a member with this name is the new one, and is kept.
+        #: Whether the old member has been removed. After that, any member with the same name is the replacement and
+        #: must not be removed.
         self._is_old_gone = False
         self._has_added = False
         self._has_shown_settings = False
@@ -120,7 +133,7 @@ class _Replacement:
 
     @property
     def again(self) -> str:
-        """The command that resumes the replacement."""
+        """The command line that the user can run to resume the replacement."""
         urls = ",".join(self._order.peer_urls)
         flags = [f"--peer-urls={urls}"] if urls else []
         arguments = printable(shlex.join([self._order.target, *flags]))
@@ -130,7 +143,7 @@ class _Replacement:
         """Run the steps until the replacement is complete.
 
         Raises:
-            CtlError: the replacement is refused, or cannot continue.
+            CtlError: the replacement was refused or cannot continue.
         """
         worked_at = time.monotonic()
         while True:
@@ -143,20 +156,20 @@ class _Replacement:
                 if not _may_pass(error) or time.monotonic() - worked_at >= patience:
                     if not self._has_begun:
                         raise
-                    raise CtlError(f"{error}\nTo resume: {self.again}") from error
+                    raise CtlError(f"{error}\nTo resume, run: {self.again}") from error
                 self.disconnect()
             time.sleep(POLL_SECONDS)
 
     def disconnect(self) -> None:
-        """Drop the connection, so that the next step chooses an endpoint again."""
+        """Close the connection, forcing the next step to select an endpoint again."""
         if self._client is not None:
             self._client.close()
             self._client = None
 
     def _step(self) -> bool:
-        """Take the next step; return whether it was the last one."""
+        """Run the next step and return whether the command is finished."""
         client = self._client = self._client or self._connect()
-        # Read the member list first, so that the verdict is at least as recent.
+        # Fetch the member list first, so that the health verdict is never older than the list.
         listed = client.member_list()
         response = client.call(HealthRequest(), HealthResponse)
         move = next_move(self._order, from_json(response.verdict), listed.members, response.removed)
@@ -165,23 +178,27 @@ class _Replacement:
             raise self._refusal(move.text)
         if move.action is Action.REMOVE:
             if self._is_old_gone:
-                raise self._refusal(f"the new {name} was promoted, but does not answer")
+                raise self._refusal(
+                    f"the replacement for {name} was promoted but is not responding"
+                )
             if is_settled or self._order.even_if_running:
                 self._change(lambda: client.member_remove(move.member.id))
-                self._say(f"Removed the old {name}, member {move.member.id:x}.")
+                self._say(f"Removed old member {name} (ID {move.member.id:x}).")
             return False
         if move.action is Action.DONE and not self._has_begun:
             if is_settled:
-                self._say(f"Nothing to do: {name} was replaced before, and votes. {move.text}")
+                self._say(
+                    f"Nothing to do: {name} has already been replaced and is a voting member. {move.text}"
+                )
             return is_settled
         self._is_old_gone = True
         self._order = self._order._replace(even_if_running=False)
         return self._bring_in(client, move, listed)
 
     def _is_settled(self, action: Action) -> bool:
-        """Return whether the next step has stayed the same for a while.
+        """Return whether the proposed next step has been stable for long enough to act on.
 
-        This matters because a member's state can be misreported briefly.
+        The delay is needed because a member's reported state can be wrong for a short time.
         """
         now = time.monotonic()
         if action is not self._found[0]:
@@ -189,12 +206,12 @@ class _Replacement:
         return now - self._found[1] >= _SETTLE_SECONDS
 
     def _bring_in(self, client: Client, move: Move, listed: MemberListResponse) -> bool:
-        """Take a step that concerns the new member; return whether it was the last one."""
+        """Add, wait for or promote the new member, and return whether the command is finished."""
         member, name = move.member, printable(move.member.name)
         if move.action is Action.ADD:
             self._has_added = True
             self._change(lambda: client.member_add(member.peer_urls, is_learner=True))
-            self._say(f"Added a learner for the new {name}.")
+            self._say(f"Added a learner to replace {name}.")
             return False
         self._has_begun = True
         if move.action is Action.WAIT:
@@ -202,7 +219,7 @@ class _Replacement:
             return self._wait(move, added, client.cluster_id)
         if move.action is Action.PROMOTE:
             self._change(lambda: client.member_promote(member.id))
-        self._say(f"{name} is replaced: the new member {member.id:x} votes.")
+        self._say(f"{name} has been replaced. The new member {member.id:x} is now a voter.")
         return True
 
     def _change(self, call: Callable[[], object]) -> None:
@@ -219,13 +236,19 @@ class _Replacement:
         if not (has_started or self._has_shown_settings):
             self._has_shown_settings = True
             if not self._has_added:
-                self._say(f"Resuming: the learner for {printable(name)} was added before.")
+                self._say(
+                    f"Resuming: a learner has already been added to replace {printable(name)}."
+                )
             urls = ",".join(move.member.peer_urls)
             self._cli.show(
                 MemberAdded(name, urls, cluster_id, added, sys.stdout.isatty(), is_replacement=True)
             )
             self._say(f"Start {printable(name)} with these settings and an empty data directory.")
-        self._say(move.text if self._waits else f"To finish, once it runs: {self.again}")
+        self._say(
+            move.text
+            if self._waits
+            else (f"Once the new member is running, finish the replacement with: {self.again}")
+        )
         return not self._waits
 
     def _connect(self) -> Client:
@@ -239,8 +262,10 @@ class _Replacement:
             if each.verdict is not None and self._stays(each.verdict):
                 return self._cli.client_of(each.endpoint)
         if verdict.voters == 1:
-            raise self._refusal("the cluster has one voting member: add and promote another first")
-        raise self._refusal("name another voting member in --endpoints")
+            raise self._refusal(
+                "the cluster has only one voting member; add and promote another member first"
+            )
+        raise self._refusal("specify another voting member in --endpoints")
 
     def _stays(self, verdict: Verdict) -> bool:
         own = next((each for each in verdict.members if each.id == verdict.seen_by), None)
@@ -251,7 +276,7 @@ class _Replacement:
         return not (is_target and self._order.even_if_running)
 
     def _refusal(self, text: str, code: int = Exit.ERROR) -> CtlError:
-        unchanged = "" if self._has_begun else "\nNothing was changed."
+        unchanged = "" if self._has_begun else "\nNo changes were made."
         return CtlError(f"cannot replace {printable(self._order.target)}: {text}{unchanged}", code)
 
     def _say(self, text: str) -> None:
@@ -261,12 +286,15 @@ class _Replacement:
 
 
 def why_unusable(verdict: Verdict) -> str:
-    """Return why no endpoint can be used. Endpoints of different clusters are refused, because a removal is final."""
+    """Return a message explaining why none of the endpoints can be used.
+
+    Endpoints that belong to different clusters are rejected, because removing a member cannot be undone.
+    """
     for each in verdict.findings:
         if each.code == "different-clusters":
             return "\n  ".join([each.text, *(printable(step.text) for step in each.steps)])
     found = [each.text for each in verdict.findings if not verdict.seen_by]
-    return " ".join(["no member with a quorum answers.", verdict.summary, *found])
+    return " ".join(["cannot reach any member that has a quorum.", verdict.summary, *found])
 
 
 def _may_pass(error: CtlError | ZetcdError) -> bool:

@@ -1,4 +1,4 @@
-"""The commands about roles and their permissions."""
+"""Commands for managing roles and their permissions."""
 
 from __future__ import annotations
 
@@ -30,7 +30,7 @@ from zetcd.messages.auth import (
 
 @click.group("role", cls=CtlGroup, short_help="Role related commands")
 def role() -> None:
-    """Create roles, and set which keys each may read and write."""
+    """Manage roles and their permissions to read and write keys."""
 
 
 def _name(name: str, arguments: tuple[str, ...]) -> str:
@@ -43,7 +43,7 @@ def _name(name: str, arguments: tuple[str, ...]) -> str:
 @click.argument("arguments", nargs=-1, metavar="ROLE")
 @click.pass_obj
 def add(cli: Cli, arguments: tuple[str, ...]) -> None:
-    """Make a role."""
+    """Create a role."""
     cli.check()
     name = _name("add", arguments)
     response = cli.client.call(RoleAddRequest(name), RoleAddResponse)
@@ -54,24 +54,24 @@ def add(cli: Cli, arguments: tuple[str, ...]) -> None:
 @click.argument("arguments", nargs=-1, metavar="ROLE")
 @click.pass_obj
 def delete(cli: Cli, arguments: tuple[str, ...]) -> None:
-    """Delete a role, and take it from its users."""
+    """Delete a role and revoke it from all users."""
     cli.check()
     name = _name("delete", arguments)
     response = cli.client.call(RoleDeleteRequest(name), RoleDeleteResponse)
     cli.show(AuthChanged(f"Role {name} deleted".encode(), response.header))
 
 
-@command("get", short_help="Gets detailed information of a role")
+@command("get", short_help="Gets detailed information about a role")
 @click.argument("arguments", nargs=-1, metavar="ROLE")
 @click.pass_obj
 def get(cli: Cli, arguments: tuple[str, ...]) -> None:
-    """Show what a role may read and write."""
+    """Show a role's read and write permissions."""
     cli.check()
     show_role(cli, _name("get", arguments))
 
 
 def show_role(cli: Cli, name: str) -> None:
-    """Ask for a role and print it."""
+    """Fetch a role and print its permissions."""
     cli.show(RolePermissions(name, cli.client.call(RoleGetRequest(name), RoleGetResponse)))
 
 
@@ -89,13 +89,20 @@ def list_roles(cli: Cli, arguments: tuple[str, ...]) -> None:
 # --- permissions ------------------------------------------------------------------------------------
 
 
-@command("grant-permission", short_help="Grants a key to a role")
+@command("grant-permission", short_help="Grants a role access to a key or range")
 @click.argument("arguments", nargs=-1, type=raw_bytes, metavar="ROLE TYPE KEY [ENDKEY]")
-@click.option("--prefix", is_flag=True, help="grant a prefix permission")
-@click.option("--from-key", is_flag=True, help="grant all keys that are >= the given key")
+@click.option("--prefix", is_flag=True, help="grant access to all keys with the given prefix")
+@click.option(
+    "--from-key",
+    is_flag=True,
+    help="grant access to all keys greater than or equal to the given key",
+)
 @click.pass_obj
 def grant(cli: Cli, arguments: tuple[bytes, ...], *, prefix: bool, from_key: bool) -> None:
-    """Let a role read, write or readwrite a key or a range."""
+    """Grant a role access to a key or a range of keys.
+
+    TYPE is read, write or readwrite.
+    """
     cli.check()
     if len(arguments) < 3:
         raise bad_arguments(
@@ -112,15 +119,20 @@ def grant(cli: Cli, arguments: tuple[bytes, ...], *, prefix: bool, from_key: boo
     cli.show(AuthChanged(f"Role {name} updated".encode(), response.header))
 
 
-@command("revoke-permission", short_help="Revokes a key from a role")
+@command("revoke-permission", short_help="Revokes a role's access to a key or range")
 @click.argument("arguments", nargs=-1, type=raw_bytes, metavar="ROLE KEY [ENDKEY]")
-@click.option("--prefix", is_flag=True, help="revoke a prefix permission")
+@click.option("--prefix", is_flag=True, help="revoke the permission for the given prefix")
 @click.option(
-    "--from-key", is_flag=True, help="revoke the permission for all keys >= the given key"
+    "--from-key",
+    is_flag=True,
+    help="revoke the permission for all keys greater than or equal to the given key",
 )
 @click.pass_obj
 def revoke(cli: Cli, arguments: tuple[bytes, ...], *, prefix: bool, from_key: bool) -> None:
-    """Take a permission from a role, given exactly as it was granted."""
+    """Revoke a permission from a role.
+
+    Specify the key or range exactly as it was granted.
+    """
     cli.check()
     if len(arguments) < 2:
         raise bad_arguments(
@@ -143,7 +155,7 @@ def _text(argument: bytes) -> str:
 def _range(
     arguments: tuple[bytes, ...], *, is_prefix: bool, is_from_key: bool
 ) -> tuple[bytes, bytes]:
-    """Return a permission's key and range_end. An empty key means the start of the key space."""
+    """Return the key and range_end for a permission. An empty key refers to the start of the key space."""
     key = arguments[0]
     if is_prefix and is_from_key and (not key or len(arguments) == 1):
         raise bad_arguments("--from-key and --prefix flags are mutually exclusive")

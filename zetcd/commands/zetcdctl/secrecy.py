@@ -1,6 +1,6 @@
-"""Keeps passwords and tokens of zetcdctl out of the process list and out of core files.
+"""Prevents passwords and tokens passed to zetcdctl from appearing in the process list or in core dumps.
 
-Programs that zetcdctl starts do not inherit these protections.
+Programs started by zetcdctl do not inherit this protection.
 """
 
 from __future__ import annotations
@@ -20,7 +20,7 @@ _PR_SET_DUMPABLE: Final = 4
 
 
 def keep_secrets(arguments: Sequence[str]) -> None:
-    """Forbid core files, and hide the process's command line if ``arguments`` may hold a secret."""
+    """Disable core dumps, and hide the process's command line if ``arguments`` might contain a secret."""
     if sys.platform == "linux":
         if any(map(_may_come_with_secret, arguments)):
             show_command_line(_SHOWN)
@@ -28,5 +28,5 @@ def keep_secrets(arguments: Sequence[str]) -> None:
 
 
 def _may_come_with_secret(argument: str) -> bool:
-    """Whether an argument is a flag that takes a secret, or the possibly abbreviated ``user`` command."""
+    """Return whether an argument is a flag that takes a secret, or a possibly abbreviated ``user`` command."""
     return argument.partition("=")[0] in _SECRET_FLAGS or argument in ("u", "us", "use", "user")

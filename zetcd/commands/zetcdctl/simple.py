@@ -1,4 +1,4 @@
-"""The "simple" format, which is meant for people and for line-oriented scripts."""
+"""The "simple" output format, intended for human readers and line-oriented scripts."""
 
 from __future__ import annotations
 
@@ -61,9 +61,10 @@ _CLIENT_PORT: Final = -1
 #: The conventional offset of the native port from the peer port.
 _NATIVE_PORT: Final = 2
 _EVERY_ADDRESS: Final = "0.0.0.0"  # noqa: S104 - for a machine that is known by its name only
-#: A new member's settings that must be guessed because the cluster does not know them, and that etcd has variables for.
+#: The settings that have an etcd environment variable and must be guessed for a new member, because the cluster does
+#: not know their values.
 _GUESSED_VARIABLES: Final = ("listen-peer-urls", "listen-client-urls", "advertise-client-urls")
-#: All settings of a new member that must be guessed.
+#: All of the settings that have to be guessed for a new member.
 _GUESSED: Final = (*_GUESSED_VARIABLES, "listen-native-client-urls")
 
 
@@ -71,12 +72,15 @@ def render(what: Printable, _origin: Origin, is_hex: bool) -> bytes:
     """Render a result in the "simple" format."""
     writer = _WRITERS.get(type(what))
     if writer is None:
-        raise CtlError(f"{type(what).__name__} has no simple form", Exit.BAD_FEATURE)
+        raise CtlError(
+            f"{type(what).__name__} cannot be displayed in the simple output format",
+            Exit.BAD_FEATURE,
+        )
     return b"".join(line + b"\n" for line in writer(what, is_hex))
 
 
 def render_values(response: RangeResponse, is_hex: bool) -> bytes:
-    """Return the values alone, one per line."""
+    """Render only the values, one per line."""
     return b"".join(_shown(kv.value, is_hex) + b"\n" for kv in response.kvs)
 
 
@@ -293,13 +297,13 @@ _WRITERS: Final = cast(
 )
 
 
-# --- what a new member is started with: variables of etcd, and a configuration --------------------
+# --- startup settings for a new member: etcd variables and zetcd configuration --------------------
 
 
 def settings(added: MemberAdded) -> dict[str, str | list[str]]:
-    """Return the settings of the new member by their names in zetcd's configuration.
+    """Return the new member's settings, keyed by their zetcd configuration names.
 
-    The client URLs are guessed from the given peer URLs, using the same host and the other members' scheme.
+    The client URLs are guessed by combining the host from the peer URLs with the scheme that the other members use.
     """
     peers = [urlsplit(url) for url in added.response.member.peer_urls]
     first = peers[0]
@@ -317,13 +321,14 @@ def settings(added: MemberAdded) -> dict[str, str | list[str]]:
 
 
 def lines(added: MemberAdded) -> Iterator[str]:
-    """Yield the output lines, starting with the variables as etcdctl does.
+    """Yield the new member's settings line by line, starting with the environment variables as etcdctl does.
 
-    On a terminal the configuration can be copied as it stands. Elsewhere its lines are comments, so that a
-    program that reads the variables is not disturbed.
+    On a terminal, the configuration is printed so that it can be copied as is. Otherwise it is commented out, to avoid
+    breaking scripts that read the environment variables.
 
-    A replacement member keeps the old member's settings, so guessed values must not overwrite them. Output for programs
-    still includes the guessed variables, because a program may have no other settings to start the member with.
+    A replacement member reuses the old member's settings, which must not be overwritten with guessed values.
+    Non-terminal output still includes the guessed variables, because a script may have no other settings to start the
+    member with.
     """
     chosen = settings(added)
     yield f"ETCD_NAME={quote(added.name)}"
@@ -336,9 +341,9 @@ def lines(added: MemberAdded) -> Iterator[str]:
             yield f"ETCD_{name.upper().replace('-', '_')}={quote(','.join(chosen[name]))}"
     yield ""
     if has_guesses:
-        yield "# The listen URLs and client URLs are guessed from the peer URLs: check them."
+        yield "# The listen URLs and client URLs were guessed from the peer URLs. Check them before use."
     mark = "" if added.is_for_people else "# "
-    yield "# For zetcd's configuration file:"
+    yield "# Settings for the zetcd configuration file:"
     for name, value in chosen.items():
         if added.is_replacement and name in _GUESSED:
             continue
@@ -348,18 +353,18 @@ def lines(added: MemberAdded) -> Iterator[str]:
 
 
 def _still_needed(added: MemberAdded, chosen: dict[str, str | list[str]]) -> Iterator[str]:
-    """Yield comments about the settings that cannot be learned from the cluster."""
+    """Yield comment lines describing the settings that cannot be retrieved from the cluster."""
     if added.is_replacement:
         yield "# Keep the old member's other settings, such as its listen URLs and client URLs."
-        yield "# If the address has changed, write the new one in those URLs."
+        yield "# If the member's address has changed, update those URLs to match."
     sections = []
     if any(each.startswith("https:") for each in added.response.member.peer_urls):
         sections.append("[peer-transport-security]")
     if any(each.startswith("https:") for each in chosen["listen-client-urls"]):
         sections.append("[client-transport-security]")
     if sections:
-        yield f"# It also needs {' and '.join(sections)} of another member, with its own certificate."
-    yield "# Also copy the remaining settings of the other members, especially encryption-key-file if they have it."
+        yield f"# Copy {' and '.join(sections)} from another member, but give the new member its own certificate."
+    yield "# Also copy the remaining settings from the other members, especially encryption-key-file if it is set."
 
 
 def _client_scheme(added: MemberAdded) -> str:
@@ -372,7 +377,7 @@ def _host(url: SplitResult) -> str:
 
 
 def _listening(url: SplitResult) -> str:
-    """Return the IP address to listen on. A host name is not used, because it may resolve to anything."""
+    """Return the IP address to listen on. Host names are avoided because they could resolve to any address."""
     try:
         return str(ipaddress.ip_address(_host(url)))
     except ValueError:
@@ -388,7 +393,7 @@ def _url(scheme: str, host: str, port: int) -> str:
 
 
 def added_lines(added: MemberAdded) -> Sequence[str]:
-    """Return all that ``member add`` prints."""
+    """Return the complete output of ``member add``."""
     member = added.response.member
     role = "as learner " if member.is_learner else ""
     head = f"Member {member.id:16x} added {role}to cluster {added.cluster_id:16x}"

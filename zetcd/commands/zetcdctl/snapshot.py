@@ -1,4 +1,4 @@
-"""Saves snapshots."""
+"""The ``snapshot save`` command."""
 
 from __future__ import annotations
 
@@ -16,14 +16,20 @@ from zetcd.common.go_text import os_error_text
 
 @click.group("snapshot", cls=CtlGroup, short_help="Manages etcd node snapshots")
 def snapshot() -> None:
-    """Save a member's store as an etcd snapshot file; zetcdutl and etcdutl restore it."""
+    """Save a member's store as an etcd snapshot file.
+
+    The file can be restored with zetcdutl or etcdutl.
+    """
 
 
-@command("save", short_help="Stores a snapshot of the member's store in a file")
+@command("save", short_help="Saves a snapshot of a member's store to a file")
 @click.argument("arguments", nargs=-1)
 @click.pass_obj
 def save(cli: Cli, arguments: tuple[str, ...]) -> None:
-    """Save to FILE, which appears under its name only when all of it is on the disk. It is never encrypted."""
+    """Save a snapshot of a member's store to FILE.
+
+    FILE does not appear until the entire snapshot has been written to disk. The snapshot is never encrypted.
+    """
     cli.check()
     if len(arguments) != 1:
         raise bad_arguments("snapshot save expects one argument <filename>")
@@ -38,7 +44,7 @@ def save(cli: Cli, arguments: tuple[str, ...]) -> None:
         raise CtlError(f"could not open {partial} ({reason})", Exit.INTERRUPTED) from None
     try:
         with os.fdopen(descriptor, "wb") as file:
-            # Use the long timeout, because the member creates the whole file before it sends any of it.
+            # Use the long timeout, because the member builds the entire snapshot before it starts sending data.
             version = cli.client.save_snapshot(file.write, timeout=cli.timeout_of_long_call())
             file.flush()
             os.fsync(file.fileno())

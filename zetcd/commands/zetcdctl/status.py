@@ -1,4 +1,4 @@
-"""The command ``status``: asks every endpoint for its verdict on the cluster, and shows the best-informed one."""
+"""The ``status`` command, which shows the best-informed health verdict from all endpoints."""
 
 from __future__ import annotations
 
@@ -24,20 +24,20 @@ from zetcd.messages.request_text import printable
 
 #: The polling interval, which matches how often members exchange reports.
 POLL_SECONDS: Final = 0.5
-_TOO_OLD: Final = "it is not zetcd 0.3.0 or later."
+_TOO_OLD: Final = "the endpoint is not running zetcd 0.3.0 or later."
 
 
 class EndpointAnswer(NamedTuple):
-    """One endpoint's response to the health request."""
+    """An endpoint's response to a health request."""
 
     endpoint: str
-    #: The endpoint's verdict; None if it gave none, in which case ``error`` says why.
+    #: The endpoint's verdict, or None if it did not return one, in which case ``error`` contains the reason.
     verdict: Verdict | None
     error: str = ""
 
 
 def survey(cli: Cli) -> list[EndpointAnswer]:
-    """Query all endpoints concurrently. This does not log in, because that would need a quorum."""
+    """Query all endpoints concurrently. Authentication is skipped because it would require a quorum."""
     with ThreadPoolExecutor(len(cli.endpoints)) as threads:
         return list(threads.map(lambda endpoint: _ask(cli, endpoint), cli.endpoints))
 
@@ -45,7 +45,8 @@ def survey(cli: Cli) -> list[EndpointAnswer]:
 def _ask(cli: Cli, endpoint: str) -> EndpointAnswer:
     options = cli.anonymous_options((endpoint,))
     if "command_timeout" not in cli.given:
-        # Members answer from memory, so use a short timeout to keep a dead one from delaying the verdict.
+        # Members serve this request from memory, so a short timeout is enough. It prevents a dead member from delaying
+        # the verdict.
         options = replace(options, timeout=options.connect_timeout)
     try:
         with cli.connected(options) as client:
@@ -56,10 +57,14 @@ def _ask(cli: Cli, endpoint: str) -> EndpointAnswer:
 
 
 def concluded(answers: list[EndpointAnswer]) -> Verdict:
-    """Return the best informed verdict, with a note for each endpoint that gave none."""
+    """Return the best-informed verdict, adding a note for each endpoint that did not return one."""
     verdicts = [each.verdict for each in answers if each.verdict is not None]
     notes = [
-        Finding("no-verdict", Severity.NOTE, f"No verdict from {each.endpoint}: {each.error}")
+        Finding(
+            "no-verdict",
+            Severity.NOTE,
+            f"Could not get a health verdict from {each.endpoint}: {each.error}",
+        )
         for each in answers
         if each.verdict is None
     ]
@@ -67,15 +72,17 @@ def concluded(answers: list[EndpointAnswer]) -> Verdict:
         best = most_informed(verdicts)
         return msgspec.structs.replace(best, findings=(*best.findings, *notes))
     if all(each.error == _TOO_OLD for each in answers):
-        step = Step("For earlier versions and for etcd, use:", "zetcdctl endpoint status -w table")
+        step = Step(
+            "For etcd or earlier versions of zetcd, run:", "zetcdctl endpoint status -w table"
+        )
     else:
-        step = Step("Check --endpoints, or ask on the machine of a member:", "zetcd status")
+        step = Step("Check --endpoints, or run this command on a member's host:", "zetcd status")
     notes[-1] = msgspec.structs.replace(notes[-1], steps=(step,))
-    return unknown("No endpoint gave a verdict.", notes)
+    return unknown("None of the endpoints returned a health verdict.", notes)
 
 
 def with_program(verdict: Verdict, program: str) -> Verdict:
-    """Rewrite the verdict's suggested commands to use ``program``, so that they reach the same cluster."""
+    """Rewrite the verdict's suggested commands to use ``program``, so that they target the same cluster."""
 
     def changed(step: Step) -> Step:
         text = step.text.replace("(zetcdctl ", f"({program} ")
@@ -90,21 +97,25 @@ def with_program(verdict: Verdict, program: str) -> Verdict:
     return msgspec.structs.replace(verdict, findings=findings)
 
 
-@command("status", short_help="Says whether writes work, how many members may fail, and what to do")
+@command("status", short_help="Reports write availability, fault tolerance and recommended actions")
 @click.option(
     "--check",
     is_flag=True,
-    help="exit with 0 if healthy, 20 warning, 21 at risk, 22 writes do not work, 23 not known",
+    help="report health in the exit code: 0 (healthy), 20 (warning), 21 (at risk), 22 (writes unavailable) "
+    "or 23 (unknown)",
 )
 @click.option(
     "--wait",
     type=duration,
     metavar="DURATION",
-    help="wait this long for the cluster to be healthy; implies --check",
+    help="wait up to this long for the cluster to become healthy; implies --check",
 )
 @click.pass_obj
 def status(cli: Cli, *, check: bool, wait: float | None) -> int:
-    """Show the verdict on the cluster's health. Needs no quorum and no user."""
+    """Show the health of the cluster.
+
+    This command does not require a quorum or authentication.
+    """
     cli.check()
     if cli.flags.write_out not in ("simple", "table", "json"):
         raise unsupported(cli.flags.write_out)
@@ -122,7 +133,7 @@ def status(cli: Cli, *, check: bool, wait: float | None) -> int:
 
 
 def _wait_until_healthy(cli: Cli, seconds: float) -> list[EndpointAnswer]:
-    """Wait for a healthy cluster, reporting progress on stderr, and return the last answers."""
+    """Wait for the cluster to become healthy and return the latest responses. Progress is printed to stderr."""
     deadline = time.monotonic() + seconds
     said: set[str] = set()
     while True:

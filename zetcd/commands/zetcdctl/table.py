@@ -1,4 +1,4 @@
-"""The "table" format, which draws ASCII tables for members, endpoints and limits."""
+"""The "table" output format, which renders members, endpoints and limits as ASCII tables."""
 
 from __future__ import annotations
 
@@ -31,7 +31,7 @@ def render(what: Printable, _origin: Origin, _is_hex: bool) -> bytes:
     """Render a result as a table.
 
     Raises:
-        CtlError: this response cannot be shown as a table.
+        CtlError: the result cannot be displayed as a table.
     """
     if isinstance(what, MemberListResponse):
         return draw(MEMBER_COLUMNS, member_rows(what))
@@ -51,13 +51,13 @@ def render(what: Printable, _origin: Origin, _is_hex: bool) -> bytes:
 
 
 def _draw_limits(rows: Sequence[Sequence[str]]) -> bytes:
-    """Return the table of limits; it has the last three columns only if one of them is used."""
+    """Render the limits table, omitting the last three columns if they are all empty."""
     end = len(LIMIT_COLUMNS) if any(any(row[-3:]) for row in rows) else -3
     return draw(LIMIT_COLUMNS[:end], [row[:end] for row in rows])
 
 
 def draw(columns: Sequence[str], rows: Sequence[Sequence[str]]) -> bytes:
-    """Return a table with centred titles and cells aligned to the right."""
+    """Render a table with centered headings and right-aligned cells."""
     titles = [column.replace("_", " ").upper() for column in columns]
     widths = [max(map(len, cells)) for cells in zip(titles, *rows, strict=True)]
     rule = "+" + "+".join("-" * (width + 2) for width in widths) + "+"

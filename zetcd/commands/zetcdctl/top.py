@@ -1,4 +1,4 @@
-"""The command ``top``, which shows who used the cluster in the last minute, and suggests a suitable limit."""
+"""The ``top`` command, which shows client activity over the last minute and suggests a suitable limit."""
 
 from __future__ import annotations
 
@@ -28,26 +28,28 @@ from zetcd.messages.request_text import printable
 from zetcd.messages.top import TopRequest, TopResponse
 
 _REFRESH_SECONDS: Final = 2.0
-#: The timeout allows for a login, and for the few seconds that the member waits for the other members.
+#: The request timeout. It allows for authentication plus the few seconds that the member may spend waiting for its
+#: peers.
 _TIMEOUT_SECONDS: Final = 15.0
 _COLUMNS: Final = ("CALLS", "CALLS/S", "RECEIVED", "SENT", "WATCHERS", "BACKLOG", "BEHIND")
-#: Number of screen lines that are needed apart from the rows of the three tables.
+#: The number of screen lines reserved for everything other than the rows of the three tables.
 _OTHER_LINES: Final = 19
-#: The flags that are copied into the suggested command. Passwords and tokens are never copied.
+#: The flags to carry over to suggested commands. Passwords and tokens are never included.
 _REPEATED_FLAGS: Final = ("endpoints", "cacert", "cert", "key", "user")
 _TEXT_COLUMNS: Final = 96
 _CLEAR: Final = "\x1b[H\x1b[2J"
 
 
-@command(
-    "top", short_help="Shows which clients caused the load of the last minute, and suggests a limit"
-)
-@click.option("--once", is_flag=True, help="print the table once, even on a terminal")
+@command("top", short_help="Shows the busiest clients over the last minute and suggests a limit")
+@click.option("--once", is_flag=True, help="print the table once and exit, even on a terminal")
 @click.pass_obj
 def top(cli: Cli, *, once: bool) -> None:
-    """Show calls, bytes and watchers of all members by user, client address and prefix. For administrators.
+    """Show cluster load by user, client address and key prefix.
 
-    On a terminal the table is renewed until Ctrl-C.
+    The output includes call, byte and watcher counts across all members. If authentication is enabled, this command
+    requires administrator access.
+
+    On a terminal, the table is refreshed until you press Ctrl-C.
     """
     cli.check()
     if cli.flags.write_out not in ("simple", "table", "json"):
@@ -72,7 +74,7 @@ def _show_live(cli: Cli) -> None:
                 found = _ask(cli)
                 break
             except ZetcdError as error:
-                emit(f"The table is out of date: {printable(str(error))}\n".encode())
+                emit(f"Failed to refresh the table: {printable(str(error))}\n".encode())
                 time.sleep(_REFRESH_SECONDS)
 
 
@@ -80,13 +82,13 @@ def _ask(cli: Cli) -> Top:
     if "command_timeout" not in cli.given:
         cli.flags.command_timeout = _TIMEOUT_SECONDS
     found = _ask_client(cli.client)
-    # Try the other endpoints, because during an upgrade one of them may already support the request.
+    # Try the other endpoints. During a rolling upgrade, one of them may already support this request.
     for endpoint in cli.endpoints if len(cli.endpoints) > 1 else ():
         if found is None:
             with suppress(ZetcdError), cli.client_of(endpoint) as client:
                 found = _ask_client(client)
     if found is None:
-        raise NotCapable("this command needs a member of zetcd 0.4.0 or later")
+        raise NotCapable("this command requires a member running zetcd 0.4.0 or later")
     load_advice = None if found.load_advice is None else _typed(found.load_advice, cli)
     return replace(found, advice=_typed(found.advice, cli), load_advice=load_advice)
 
@@ -96,7 +98,7 @@ def _typed(step: Step, cli: Cli) -> Step:
 
 
 def _ask_client(client: Client) -> Top | None:
-    """Return the response, or None if the member does not support the request."""
+    """Fetch the load statistics, or return None if the member does not support the request."""
     try:
         return from_json(client.call(TopRequest(), TopResponse).top)
     except ZetcdError as error:
@@ -106,7 +108,7 @@ def _ask_client(client: Client) -> Top | None:
 
 
 def program_of(cli: Cli) -> str:
-    """Return the ``zetcdctl`` command with the connection flags of the current command line."""
+    """Return a ``zetcdctl`` command prefix with the same connection flags as the current invocation."""
     words = ["zetcdctl"]
     for name in _REPEATED_FLAGS:
         value = getattr(cli.flags, name)
@@ -120,7 +122,7 @@ def program_of(cli: Cli) -> str:
 
 
 def top_text(found: Top, rows_max: int = ROWS_MAX + 1) -> str:
-    """Return the tables, followed by the advice and its suggested command."""
+    """Render the load tables, followed by any advice and suggested commands."""
     cells: list[Sequence[str]] = [("", *_COLUMNS), _cells("total", found.total, found.seconds)]
     tables = {"USER": found.users, "ADDRESS": found.addresses, "PREFIX": found.prefixes}
     for title, rows in tables.items():
@@ -129,15 +131,17 @@ def top_text(found: Top, rows_max: int = ROWS_MAX + 1) -> str:
             cells += [_cells(_name(each), each, found.seconds) for each in rows[:rows_max]]
     notes = [each.text for each in found.missing]
     if found.total.is_estimated:
-        notes.append("~ marks rows that are estimated from a sample. Small ones may be missing.")
+        notes.append(
+            "Rows marked ~ are estimated from a sample. Rows with little traffic may be missing."
+        )
     advice: list[str] = []
     for step in filter(None, (found.load_advice, found.advice)):
         advice += textwrap.wrap(step.text, _TEXT_COLUMNS, break_on_hyphens=False)
         if step.command:
             advice.append(f"    {step.command}")
-    title = f"The last {found.seconds} s at {', '.join(found.members) or 'no member'}"
+    title = f"Activity in the last {found.seconds} s on {', '.join(found.members) or 'no member'}"
     parts = [[title], table(cells), notes, advice]
-    # Escape the text, because it came over the network.
+    # The text was received over the network, so escape it before printing.
     return "\n\n".join("\n".join(map(printable, lines)) for lines in parts if lines) + "\n"
 
 

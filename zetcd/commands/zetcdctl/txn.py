@@ -1,4 +1,4 @@
-"""The command ``txn``, which reads three sections of input, each terminated by an empty line."""
+"""The ``txn`` command, which reads three sections of input, each terminated by a blank line."""
 
 from __future__ import annotations
 
@@ -15,7 +15,7 @@ from zetcd.messages.kv import TxnRequest, TxnResponse
 
 T = TypeVar("T")
 
-#: Prompts of the three sections, shown with ``--interactive`` only.
+#: The prompts for the three sections. They are only shown with ``--interactive``.
 PROMPTS: Final = (
     "compares:",
     "success requests (get, put, del):",
@@ -40,7 +40,7 @@ def read_txn(lines: Iterable[str], prompt: Callable[[str], None]) -> TxnRequest:
 
 
 def _section(lines: Iterator[str], parse: Callable[[str], T]) -> tuple[T, ...]:
-    """Parse up to an empty line or the end."""
+    """Parse lines up to the next blank line or the end of the input."""
     parsed = []
     for line in lines:
         line = line.rstrip("\r\n")
@@ -51,19 +51,25 @@ def _section(lines: Iterator[str], parse: Callable[[str], T]) -> tuple[T, ...]:
 
 
 def stdin_lines() -> Iterator[str]:
-    """Yield the lines of stdin as they arrive, preserving bytes that are not valid text."""
+    """Yield lines from stdin as they arrive, preserving any bytes that are not valid UTF-8."""
     for line in sys.stdin.buffer:
         yield line.decode("utf-8", "surrogateescape")
 
 
-@command("txn", short_help="Txn processes all the requests in one transaction")
+@command("txn", short_help="Processes multiple requests in a single transaction")
 @click.argument("arguments", nargs=-1, metavar="")
-@click.option("-i", "--interactive", is_flag=True, help="prompt for each section")
+@click.option(
+    "-i", "--interactive", is_flag=True, help="prompt for each section of the transaction"
+)
 @click.pass_obj
 def txn(cli: Cli, arguments: tuple[str, ...], *, interactive: bool) -> None:
-    r"""Read compares, success requests and failure requests from stdin; execute them as one.
+    r"""Read a transaction from stdin and execute it atomically.
 
-    For example: mod("key") > "0", then an empty line, put key "new value", an empty line, get key.
+    The input consists of three sections separated by blank lines: the comparisons, the requests to run on success, and
+    the requests to run on failure.
+
+    For example, enter mod("key") > "0" in the first section, put key "new value" in the second, and get key in the
+    third.
     """
     cli.check()
     if arguments:

@@ -1,4 +1,4 @@
-r"""The lines of an interactive transaction, as etcdctl reads them.
+r"""Parses the interactive transaction syntax used by etcdctl.
 
 >>> compare = parse_compare('mod("k") > "0"')
 >>> compare.target.name, compare.result.name, compare.key, compare.operand
@@ -53,12 +53,12 @@ _RELATIONS: Final = {
 
 
 def invalid(message: str) -> CtlError:
-    """Return the error for invalid input."""
+    """Return the error to raise for invalid input."""
     return CtlError(message, Exit.INVALID_INPUT)
 
 
 def parse_compare(line: str) -> Compare:
-    """Return the condition of a line such as ``value("k") = "x"``.
+    """Parse a comparison such as ``value("k") = "x"``.
 
     Raises:
         CtlError: the line is not a valid comparison.
@@ -84,10 +84,12 @@ def parse_compare(line: str) -> Compare:
 
 
 def split_line(line: str) -> list[str]:
-    """Split a line into words. Quoted text is one word, and double-quoted text may contain escapes.
+    """Split a line into words.
+
+    A quoted string counts as one word. Double-quoted strings may contain escape sequences.
 
     Raises:
-        CtlError: a quote is not closed.
+        CtlError: the line has an unterminated quote.
     """
     words = []
     position = 0
@@ -109,7 +111,7 @@ def split_line(line: str) -> list[str]:
 
 
 def parse_operation(line: str) -> RequestOp:
-    """Return the operation of a line such as ``put k v --lease=1f``.
+    """Parse an operation such as ``put k v --lease=1f``.
 
     Raises:
         CtlError: the line is not a valid request.
@@ -121,7 +123,7 @@ def parse_operation(line: str) -> RequestOp:
     try:
         context = parser.make_context(words[0], words[1:], obj=None)
         if context.params.pop("ttl", None) is not None:
-            raise invalid(f"invalid txn request: {line} (--ttl is not for transactions)")
+            raise invalid(f"invalid txn request: {line} (--ttl is not supported in transactions)")
         if words[0] == "put":
             return put_request(None, **cast(PutFlags, context.params))
         if words[0] == "get":

@@ -1,4 +1,4 @@
-"""The commands about users."""
+"""Commands for managing users."""
 
 from __future__ import annotations
 
@@ -30,7 +30,7 @@ from zetcd.messages.auth import (
 
 @click.group("user", cls=CtlGroup, short_help="User related commands")
 def user() -> None:
-    """Create users, and give them roles."""
+    """Manage users and their roles."""
 
 
 def _name(name: str, arguments: tuple[str, ...]) -> str:
@@ -44,10 +44,14 @@ def _name(name: str, arguments: tuple[str, ...]) -> str:
 @click.option(
     "--interactive/--no-interactive",
     default=True,
-    help="ask for the password twice; false: read it from stdin",
+    help="prompt for the password and a confirmation; if false, read the password from stdin",
 )
-@click.option("--new-user-password", default="", help="password of the new user")
-@click.option("--no-password", is_flag=True, help="the user logs in by certificate only")
+@click.option("--new-user-password", default="", help="password for the new user")
+@click.option(
+    "--no-password",
+    is_flag=True,
+    help="create a user without a password (certificate authentication only)",
+)
 @click.pass_obj
 def add(
     cli: Cli,
@@ -57,7 +61,7 @@ def add(
     new_user_password: str,
     no_password: bool,
 ) -> None:
-    """Make a user."""
+    """Create a user."""
     cli.check()
     name, password = _name("add", arguments), new_user_password
     if no_password:
@@ -84,12 +88,14 @@ def delete(cli: Cli, arguments: tuple[str, ...]) -> None:
     cli.show(AuthChanged(f"User {name} deleted".encode(), response.header))
 
 
-@command("get", short_help="Gets detailed information of a user")
+@command("get", short_help="Gets detailed information about a user")
 @click.argument("arguments", nargs=-1, metavar="USER")
-@click.option("--detail", is_flag=True, help="show what each role of the user may do")
+@click.option(
+    "--detail", is_flag=True, help="show the permissions of each role granted to the user"
+)
 @click.pass_obj
 def get(cli: Cli, arguments: tuple[str, ...], *, detail: bool) -> None:
-    """Show the roles of a user."""
+    """Show the roles granted to a user."""
     cli.check()
     name = _name("get", arguments)
     response = cli.client.call(UserGetRequest(name), UserGetResponse)
@@ -113,16 +119,16 @@ def list_users(cli: Cli, arguments: tuple[str, ...]) -> None:
     cli.show(cli.client.call(UserListRequest(), UserListResponse))
 
 
-@command("passwd", short_help="Changes password of user")
+@command("passwd", short_help="Changes a user's password")
 @click.argument("arguments", nargs=-1, metavar="USER")
 @click.option(
     "--interactive/--no-interactive",
     default=True,
-    help="ask for the password twice; false: read it from stdin",
+    help="prompt for the password and a confirmation; if false, read the password from stdin",
 )
 @click.pass_obj
 def passwd(cli: Cli, arguments: tuple[str, ...], *, interactive: bool) -> None:
-    """Give a user another password."""
+    """Change a user's password."""
     cli.check()
     name = _name("passwd", arguments)
     password = ask_twice(name) if interactive else read_word()
@@ -135,7 +141,7 @@ def passwd(cli: Cli, arguments: tuple[str, ...], *, interactive: bool) -> None:
 @click.argument("arguments", nargs=-1, metavar="USER ROLE")
 @click.pass_obj
 def grant_role(cli: Cli, arguments: tuple[str, ...]) -> None:
-    """Give a role to a user."""
+    """Grant a role to a user."""
     cli.check()
     if len(arguments) != 2:
         raise bad_arguments("user grant command requires user name and role name as its argument")
@@ -148,7 +154,7 @@ def grant_role(cli: Cli, arguments: tuple[str, ...]) -> None:
 @click.argument("arguments", nargs=-1, metavar="USER ROLE")
 @click.pass_obj
 def revoke_role(cli: Cli, arguments: tuple[str, ...]) -> None:
-    """Take a role from a user."""
+    """Revoke a role from a user."""
     cli.check()
     if len(arguments) != 2:
         raise bad_arguments("user revoke-role requires user name and role name as its argument")

@@ -1,4 +1,7 @@
-"""The command ``watch``, which prints events and can run a program for each. Interactive mode allows many watches."""
+"""The ``watch`` command, which prints events and optionally runs a program for each one.
+
+Interactive mode supports multiple watches at once.
+"""
 
 from __future__ import annotations
 
@@ -28,13 +31,13 @@ from zetcd.common.go_text import quote, text_bytes
 from zetcd.messages.kv import EventType
 from zetcd.messages.watch import WatchCreateRequest, WatchResponse
 
-#: How long to wait on one watch before checking stdin and the other watches.
+#: How long to block on a single watch before polling stdin and the other watches.
 _TURN_SECONDS: Final = 0.05
-_USAGE: Final = "watch command needs a key, as argument or in ETCDCTL_WATCH_KEY"
+_USAGE: Final = "watch command requires a key, either as an argument or in ETCDCTL_WATCH_KEY"
 
 
 class WatchFlags(TypedDict):
-    """Parameters of the ``watch`` command, and of an interactive ``watch ...`` line."""
+    """The options accepted by the ``watch`` command and by ``watch ...`` lines in interactive mode."""
 
     arguments: tuple[bytes, ...]
     interactive: bool
@@ -46,14 +49,14 @@ class WatchFlags(TypedDict):
 
 @dataclass(slots=True)
 class Watching:
-    """A watch, and the optional program to run for each of its events."""
+    """An open watch and an optional program to run for each event."""
 
     watch: Watch
     program: list[str] = field(default_factory=list)
 
 
 def watch_create_request(flags: WatchFlags) -> WatchCreateRequest:
-    """Return the request of a watch; the key may come from the environment."""
+    """Build the request that creates a watch. If no key was given, read it from the environment."""
     arguments = flags["arguments"]
     if not arguments:
         names = ("WATCH_KEY", "WATCH_RANGE_END")
@@ -69,19 +72,23 @@ def watch_create_request(flags: WatchFlags) -> WatchCreateRequest:
     )
 
 
-@command("watch", keeps_rest=True, short_help="Watches events stream on keys or prefixes")
+@command("watch", keeps_rest=True, short_help="Watches keys or prefixes for events")
 @click.argument("arguments", nargs=-1, type=raw_bytes, metavar="[KEY [RANGE_END]] [-- PROGRAM ...]")
-@click.option("-i", "--interactive", is_flag=True, help="read watch and progress lines from stdin")
-@click.option("--prefix", is_flag=True, help="watch on a prefix")
-@click.option("--rev", type=number, default=0, help="revision to start watching")
-@click.option("--prev-kv", is_flag=True, help="get the previous key-value pair")
-@click.option("--progress-notify", is_flag=True, help="get periodic watch progress notification")
+@click.option(
+    "-i", "--interactive", is_flag=True, help='read "watch" and "progress" commands from stdin'
+)
+@click.option("--prefix", is_flag=True, help="watch all keys with the given prefix")
+@click.option("--rev", type=number, default=0, help="revision to start watching from")
+@click.option("--prev-kv", is_flag=True, help="include the previous key-value pair in each event")
+@click.option("--progress-notify", is_flag=True, help="request periodic progress notifications")
 @click.pass_obj
 def watch(cli: Cli, **flags: Unpack[WatchFlags]) -> None:
-    """Print every change of a key, of the keys from KEY to RANGE_END, or of a prefix.
+    """Watch a key, range or prefix and print every change.
 
-    With a program after --, also run it for each event, with ETCD_WATCH_REVISION,
-    ETCD_WATCH_EVENT_TYPE, ETCD_WATCH_KEY and ETCD_WATCH_VALUE in its environment.
+    If RANGE_END is given, the watch covers the keys from KEY up to RANGE_END.
+
+    If a program is given after --, it is run for each event with the environment variables ETCD_WATCH_REVISION,
+    ETCD_WATCH_EVENT_TYPE, ETCD_WATCH_KEY and ETCD_WATCH_VALUE set.
     """
     cli.check()
     if flags["interactive"]:
@@ -126,21 +133,21 @@ def _run_program(program: list[str], response: WatchResponse) -> None:
         try:
             done = subprocess.run(program, env=variables, check=False)  # noqa: S603 - the user's own
         except OSError as error:
-            raise CtlError(f"command {program[0]!r} could not be run: {error.strerror}") from None
+            raise CtlError(f"failed to run command {program[0]!r}: {error.strerror}") from None
         if done.returncode:
             sys.stderr.write(f"command {program} error (exit status {done.returncode})\n")
 
 
 def _variable(value: bytes) -> bytes:
-    """Quote bytes as etcdctl does, because an environment variable cannot hold arbitrary bytes."""
+    """Quote a value the way etcdctl does, because environment variables cannot contain arbitrary bytes."""
     return quote(value).encode("utf-8", "surrogateescape")
 
 
-# --- interactive ------------------------------------------------------------------------------------
+# --- interactive mode -------------------------------------------------------------------------------
 
 
 def _interact(cli: Cli) -> None:
-    """Serve stdin and all watches in turns, until stdin ends."""
+    """Run interactive mode, alternating between reading commands from stdin and printing watch responses."""
     watchings: list[Watching] = []
     try:
         for line in _lines(cli, watchings):
@@ -150,7 +157,7 @@ def _interact(cli: Cli) -> None:
 
 
 def _lines(cli: Cli, watchings: list[Watching]) -> Iterator[str]:
-    """Yield the lines of stdin as they arrive, printing watch responses in the meantime."""
+    """Yield lines from stdin as they arrive, printing watch responses while waiting for input."""
     from select import select  # noqa: PLC0415 - needed here only
 
     pending = b""
@@ -169,13 +176,13 @@ def _lines(cli: Cli, watchings: list[Watching]) -> Iterator[str]:
 
 
 def _drain(cli: Cli, watchings: list[Watching]) -> None:
-    """Keep printing watch responses after stdin has ended, as etcdctl does."""
+    """Keep printing watch responses after stdin reaches EOF, as etcdctl does."""
     while watchings:
         _serve(cli, watchings)
 
 
 def _serve(cli: Cli, watchings: list[Watching]) -> None:
-    """Print the pending responses, waiting briefly for the first watch."""
+    """Print the pending responses from all watches, blocking briefly on the first watch only."""
     for position, watching in enumerate(watchings):
         response = watching.watch.next(0 if position else _TURN_SECONDS)
         while response is not None:

@@ -1,14 +1,15 @@
-"""zetcdutl: the equivalent of etcdutl, which works on the files of a stopped member.
+"""zetcdutl is zetcd's equivalent of etcdutl. It operates on the files of a stopped member.
 
 How it works
-    ``snapshot status`` and ``hashkv`` read a snapshot file from etcd or zetcd, and print what etcdutl would.
-    ``snapshot restore`` turns the file into the data directory of one member of a new cluster: a store, a
-    checkpoint, and a log that starts at that checkpoint. Each member restores the same file with its own name and
-    the same ``--initial-cluster``. ``import`` does the same from the ``member/snap/db`` of a stopped etcd.
-    ``export`` writes a stopped member's store as a snapshot file, ``defrag`` shrinks the store's file, and
-    ``force-new-cluster`` removes all other members from the cluster. `zetcd.offline` does the work.
+    ``snapshot status`` and ``hashkv`` read an etcd or zetcd snapshot file and print the same output as etcdutl.
+    ``snapshot restore`` converts a snapshot file into a data directory for one member of a new cluster. The directory
+    contains a store, a checkpoint, and a log that starts at that checkpoint. Every member is restored from the same
+    file, using its own name and the same ``--initial-cluster``. ``import`` works the same way, but reads the
+    ``member/snap/db`` file of a stopped etcd member. ``export`` saves a stopped member's store as a snapshot file,
+    ``defrag`` shrinks the store file, and ``force-new-cluster`` removes all other members from the cluster. These
+    operations are implemented in `zetcd.offline`.
 
-Worked example, a cluster of one moved to etcd and back
+Worked example: moving a single-member cluster to etcd and back
 
     ::
 
@@ -19,5 +20,5 @@ Worked example, a cluster of one moved to etcd and back
         zetcd supervise config.toml                                       with data-dir = "member.data"
 
 Limits
-    There is no ``migrate`` command: a member converts its own store.
+    There is no ``migrate`` command, because each member converts its store automatically.
 """

@@ -1,4 +1,4 @@
-"""Opens snapshot files and verifies their digest."""
+"""Opens snapshot files and verifies their digests."""
 
 from __future__ import annotations
 
@@ -17,21 +17,19 @@ from zetcd.core.etcd_snapshot.buckets import DIGEST_BYTES, SECTOR_BYTES
 from zetcd.errors import CorruptSnapshot
 
 _CHUNK_BYTES: Final = 4 * 1024 * 1024
-_EXPORT: Final = (
-    "make a snapshot file of the stopped member with: zetcdutl export --data-dir DIRECTORY FILE"
-)
-_RESTORE: Final = "restore an archive with: zetcd backup restore --from ARCHIVE"
-#: The files that can be mistaken for snapshots. Each row has the offset of the magic number (negative if counted from
-#: the end), and advice for the user.
+_EXPORT: Final = "to create a snapshot file from a stopped member, run: zetcdutl export --data-dir DIRECTORY FILE"
+_RESTORE: Final = "to restore from an archive, run: zetcd backup restore --from ARCHIVE"
+#: zetcd file types that users may mistake for snapshots. Each entry contains the offset of the magic number (negative
+#: if relative to the end of the file), the magic number itself, a description, and advice for the user.
 _OWN_FILES: Final = (
     (-64, b"zetcdCKP", "a checkpoint or a base backup", f"{_EXPORT}; or {_RESTORE}"),
     (0, b"zetcdARC", "an archive segment", _RESTORE),
-    (16, b"\xde\xc0\xef\xbe", "zetcd's store", _EXPORT),
+    (16, b"\xde\xc0\xef\xbe", "a zetcd store file", _EXPORT),
 )
 
 
 class UnreadableFile(Exception):
-    """A file cannot be opened. The message matches etcdutl's."""
+    """Raised when a file cannot be opened. The error message matches etcdutl's."""
 
 
 @contextmanager
@@ -41,16 +39,16 @@ def opened(
     """Open a snapshot file for reading.
 
     Args:
-        path: The file.
-        verifies: Whether to read the whole file and check its digest, if it has one.
-        needs_digest: Whether to refuse a file without a digest.
-        is_looked_up: Whether to stat the file before opening it, as some of etcdutl's commands do.
-            A missing file is then reported as an error of ``stat`` instead of ``open``.
+        path: The path of the snapshot file.
+        verifies: Whether to read the entire file and verify its digest, if present.
+        needs_digest: Whether to reject a file that has no digest.
+        is_looked_up: Whether to stat the file before opening it, as some etcdutl commands do. If true, a missing file
+            is reported as a ``stat`` error rather than an ``open`` error.
 
     Raises:
-        CorruptSnapshot: the file is truncated or altered.
-        UnreadableFile: the file is missing, is not readable, or is in use by a running etcd.
-        OSError: reading fails.
+        CorruptSnapshot: the file has been truncated or modified.
+        UnreadableFile: the file is missing, unreadable, or in use by a running etcd process.
+        OSError: an I/O error occurred while reading the file.
     """
     descriptor = _open(path, is_looked_up=is_looked_up)
     try:
@@ -60,8 +58,8 @@ def opened(
         has_digest = size % SECTOR_BYTES == DIGEST_BYTES
         if needs_digest and not has_digest:
             raise CorruptSnapshot(
-                f"{path} does not end with a digest: it was cut off, or copied from a data directory (in "
-                "that case, add --skip-hash-check)"
+                f"{path} has no trailing digest. It was either truncated or copied from a data directory (use "
+                "--skip-hash-check if it was copied)"
             )
         data_bytes = size - DIGEST_BYTES if has_digest else size
         if verifies and has_digest:
@@ -72,18 +70,20 @@ def opened(
 
 
 def store_in(directory: Path) -> Path:
-    """Return the file of etcd's store in a data directory.
+    """Return the path of the store file in an etcd data directory.
 
     Raises:
-        UnreadableFile: the directory is zetcd's.
+        UnreadableFile: the directory belongs to zetcd rather than etcd.
     """
     file = directory / "member" / "snap" / "db"
     if file.exists():
         return file
     if holds_log(str(directory / "wal")) and (directory / "member").is_dir():
-        raise UnreadableFile(f"{directory} is a data directory of zetcd, not of etcd; {_EXPORT}")
+        raise UnreadableFile(
+            f"{directory} is a zetcd data directory, not an etcd data directory; {_EXPORT}"
+        )
     if any(directory.glob("*/log/*.zlog*")):
-        raise UnreadableFile(f"{directory} is an archive, not a data directory of etcd; {_RESTORE}")
+        raise UnreadableFile(f"{directory} is an archive, not an etcd data directory; {_RESTORE}")
     return file
 
 
@@ -105,15 +105,16 @@ def _open(path: Path, *, is_looked_up: bool) -> int:
 
 
 def _refuse_in_use(descriptor: int, path: Path) -> None:
-    """Refuse the file of a running etcd, because it would change while it is read."""
+    """Reject a file that etcd is currently using, because it could change while being read."""
     try:
         fcntl.flock(descriptor, fcntl.LOCK_SH | fcntl.LOCK_NB)
     except BlockingIOError:
         raise UnreadableFile(
-            f"{path} is in use by an etcd; stop that etcd first, or take a snapshot: etcdctl snapshot save"
+            f"{path} is in use by a running etcd process; stop etcd first, or take a snapshot with: etcdctl "
+            "snapshot save"
         ) from None
     except OSError:
-        # Not every file system has locks, and a snapshot file needs none.
+        # Some file systems do not support locking, and snapshot files can be read without a lock.
         return
 
 

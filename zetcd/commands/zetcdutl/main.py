@@ -1,4 +1,4 @@
-"""zetcdutl's command line."""
+"""The zetcdutl command-line interface."""
 
 from __future__ import annotations
 
@@ -47,7 +47,7 @@ _FURTHER_OPTIONS: Final = (
         "--initial-memory-map-size",
         type=int,
         expose_value=False,
-        help="Accepted without effect; there is no limit.",
+        help="Accepted for compatibility but ignored, because zetcd has no such limit.",
     ),
 )
 _TRUE: Final = ("1", "t", "true")
@@ -56,15 +56,16 @@ _HELP: Final = "help"
 
 
 def as_click_wants(root: click.Group, arguments: list[str]) -> list[str]:
-    """Reorder ``arguments`` for click, with the full command names first.
+    """Normalize ``arguments`` for click by expanding command names and moving them to the front.
 
-    This pure function lets click accept etcdutl's command lines, whose order and notation are less strict.
+    etcdutl is more lenient than click about argument order and syntax, so this conversion is needed to accept the same
+    command lines. The function has no side effects.
 
-    Flags may come before the command, and a command may be abbreviated as long as it is unambiguous. ``help COMMAND``
-    means ``COMMAND --help``. A boolean flag may be written as ``--flag=true`` or ``--flag=false``.
+    Flags may appear before the command, and command names may be shortened to any unambiguous prefix. ``help COMMAND``
+    is equivalent to ``COMMAND --help``. Boolean flags may be written as ``--flag=true`` or ``--flag=false``.
 
     Raises:
-        click.UsageError: an abbreviation matches several commands, or a flag is neither true nor false.
+        click.UsageError: an abbreviation is ambiguous, or a boolean flag has an invalid value.
     """
     takes_value = {name: not each.is_flag for each in _options(root) for name in each.opts}
     rest, words, flags = list(arguments), list[str](), list[str]()
@@ -93,12 +94,12 @@ def _options(command: click.Command) -> Iterator[click.Option]:
 
 
 def _whole_name(group: click.Group, word: str) -> str:
-    """Return the name of the command that begins with ``word``. Unknown words are left for click to report."""
+    """Expand an abbreviated command name. An unknown name is returned unchanged so that click can report it."""
     fitting = sorted(name for name in group.commands if name.startswith(word))
     if word in fitting or not fitting:
         return word
     if len(fitting) > 1:
-        raise click.UsageError(f'"{word}" may be {" or ".join(fitting)}; type more letters')
+        raise click.UsageError(f'ambiguous command "{word}": could be {" or ".join(fitting)}')
     return fitting[0]
 
 
@@ -114,17 +115,17 @@ def _with_truth(arguments: list[str], takes_value: Mapping[str, bool]) -> Iterat
         elif value.lower() in _TRUE:
             yield name
         elif value.lower() not in _FALSE:
-            raise click.UsageError(f'{name}: "{value}" is neither true nor false')
+            raise click.UsageError(f'invalid value "{value}" for {name}: expected true or false')
 
 
 @click.group(context_settings={"help_option_names": ["-h", "--help"]})
 def root() -> None:
-    """Administer snapshot files and the files of stopped members."""
+    """Manage snapshot files and the data of stopped members."""
 
 
 @root.group("snapshot")
 def snapshot() -> None:
-    """Show and restore snapshot files of zetcd or etcd."""
+    """Inspect and restore zetcd or etcd snapshot files."""
 
 
 def _show(
@@ -134,7 +135,7 @@ def _show(
     shown: dict[str, object],
     labels: Sequence[str],
 ) -> None:
-    """Print one row in one of etcdutl's output formats."""
+    """Print a single row in the selected etcdutl output format."""
     if write_out == "table":
         sys.stdout.write(draw(columns, [cells]).decode())
     elif write_out == "json":
@@ -150,7 +151,10 @@ def _show(
 @click.argument("file", type=_FILE)
 @_WRITE_OUT
 def status(file: Path, write_out: str) -> None:
-    """Show hash, revision, number of keys, size and version of FILE."""
+    """Show information about a snapshot file.
+
+    The output includes the hash, revision, key count, size and version of FILE.
+    """
     with opened(file, verifies=True, is_looked_up=True) as reader:
         found = status_of(reader)
     _show(
@@ -179,9 +183,9 @@ def status(file: Path, write_out: str) -> None:
 @click.option("--rev", "revision", default=0, type=click.IntRange(0, 2**63 - 1))
 @_WRITE_OUT
 def hashkv(file: Path, revision: int, write_out: str) -> None:
-    """Show etcd's HashKV of FILE up to a revision.
+    """Compute etcd's HashKV for FILE, up to a given revision.
 
-    A zetcd member computes a different hash for the same history.
+    Note that zetcd members compute a different hash for the same key history.
     """
     with opened(file, verifies=False, is_looked_up=True) as reader:
         found = hash_kv(reader, revision)
@@ -201,15 +205,19 @@ def hashkv(file: Path, revision: int, write_out: str) -> None:
 @snapshot.command("restore")
 @click.argument("file", type=_FILE)
 @click.option(
-    "--skip-hash-check", is_flag=True, help="Accept a file whose digest is missing or wrong."
+    "--skip-hash-check",
+    is_flag=True,
+    help="Accept the file even if its digest is missing or does not match.",
 )
 @click.option(
-    "--standby", is_flag=True, help="Make a standby, which follows the cluster that FILE is from."
+    "--standby",
+    is_flag=True,
+    help="Restore as a standby that replicates the cluster from which FILE was taken.",
 )
 def restore_command(file: Path, *, skip_hash_check: bool, standby: bool, **member: object) -> None:
-    """Make a data directory from a snapshot file.
+    """Create a data directory from a snapshot file.
 
-    Do this for each member of the new cluster, with the same FILE.
+    Run this command once for each member of the new cluster, using the same FILE.
     """
     if skip_hash_check:
         _check_etcd_log(file, log_beside(file), is_refused=False)
@@ -227,44 +235,49 @@ def restore_command(file: Path, *, skip_hash_check: bool, standby: bool, **membe
 @click.option(
     "--etcd-wal-dir",
     type=click.Path(path_type=Path, file_okay=False, exists=True),
-    help="etcd's --wal-dir, if it had one.",
+    help="etcd's WAL directory, if etcd was run with --wal-dir.",
 )
 @click.option(
     "--skip-wal-check",
     is_flag=True,
-    help="Import even if etcd's WAL has writes that its store lacks.",
+    help="Import even if etcd's WAL contains writes that are missing from its store.",
 )
 def import_command(
     source: Path, etcd_wal_dir: Path | None, *, skip_wal_check: bool, **member: object
 ) -> None:
-    """Make a data directory from the data of a stopped etcd.
+    """Create a data directory from a stopped etcd member's data.
 
-    Do this for each member of the new cluster. SOURCE is etcd's data directory, its member/snap/db, or a snapshot file.
+    Run this command once for each member of the new cluster. SOURCE can be an etcd data directory, the member/snap/db
+    file in that directory, or a snapshot file.
     """
     file = store_in(source) if source.is_dir() else source
     if etcd_wal_dir is not None and not has_log(etcd_wal_dir):
-        raise InvalidArgument(f"--etcd-wal-dir {etcd_wal_dir} has no WAL files of an etcd")
+        raise InvalidArgument(f"--etcd-wal-dir {etcd_wal_dir} does not contain any etcd WAL files")
     _check_etcd_log(file, etcd_wal_dir or log_beside(file), is_refused=not skip_wal_check)
     _restore(file, member, verifies=True, needs_digest=False, origin=HistoryOrigin.IMPORTED)
 
 
 def _check_etcd_log(file: Path, directory: Path | None, *, is_refused: bool) -> None:
-    """Refuse or warn if etcd's log has writes that the store lacks. ``directory`` is None for a snapshot file."""
+    """Fail or warn if etcd's WAL contains writes that are missing from its store.
+
+    ``directory`` is the WAL directory, or None for a snapshot file.
+    """
     if directory is None:
         return
     with opened(file, verifies=False) as reader:
         if not has_log(directory):
             _say(
-                f"etcd's WAL is not in {directory}. If etcd was killed, its last writes are only in the WAL; "
-                "zetcdutl import --etcd-wal-dir checks that"
+                f"no etcd WAL was found in {directory}. If etcd was killed, its most recent writes exist only in "
+                "the WAL; use zetcdutl import --etcd-wal-dir to check for them"
             )
         elif (reason := missing_writes(reader, directory)) and is_refused:
             raise UnappliedWrites(
-                f"{reason}. Start that etcd again while no client writes, wait until it is healthy, stop it "
-                "with SIGTERM, and repeat the import. --skip-wal-check imports without those writes"
+                f"{reason}. Stop all client writes, restart that etcd member, wait for it to become healthy, "
+                "stop it with SIGTERM, and retry the import. To import without the missing writes, use "
+                "--skip-wal-check"
             )
         elif reason:
-            _say(f"{reason}. Those writes are left out")
+            _say(f"{reason}. These writes will not be restored")
 
 
 def _restore(
@@ -278,13 +291,19 @@ def _restore(
 ) -> None:
     bump = bump_of(member)
     if bump and is_standby:
-        raise InvalidArgument("--standby keeps the source's revisions: leave out --bump-revision")
+        raise InvalidArgument(
+            "--bump-revision cannot be used with --standby, because a standby preserves the source cluster's "
+            "revisions"
+        )
     config = member_of(member)
     options = ImportOptions(bump_revision=bump, mark_compacted=bump > 0)
     with opened(file, verifies=verifies, needs_digest=needs_digest) as reader:
         if is_standby:
             state = restore_standby(config, reader)
-            _say("it is a standby, and follows its source while zetcd standby run is running")
+            _say(
+                "the member was restored as a standby, and will replicate its source cluster as long as zetcd "
+                "standby run is running"
+            )
         else:
             state = restore(config, reader, options, origin=origin)
             if not needs_digest and (warning := missing_members(reader, config)):
@@ -302,7 +321,7 @@ for _command in (restore_command, import_command):
 
 
 def _say(sentence: str) -> None:
-    """Print a message for the user, separately from the command's output."""
+    """Print a note to stderr, so that it does not mix with the command's output."""
     sys.stderr.write(f"Note: {sentence}\n")
 
 
@@ -310,7 +329,8 @@ _MIN_INDEX: Final = click.option(
     "--min-index",
     type=click.IntRange(0, 2**63 - 1),
     default=0,
-    help="Require the entries up to this index, which zetcd survivor shows, and accept the loss of later ones.",
+    help="Require all log entries up to this index (as reported by zetcd survivor) to be present, and "
+    "accept the loss of any later entries.",
 )
 
 
@@ -318,11 +338,16 @@ _MIN_INDEX: Final = click.option(
 @click.argument("file", type=_FILE)
 @click.option("--data-dir", type=_DIRECTORY, required=True)
 @click.option(
-    "--wal-dir", type=_DIRECTORY, help="Directory of the log, if it is not in the data directory."
+    "--wal-dir",
+    type=_DIRECTORY,
+    help="Path to the WAL directory, if it is outside the data directory.",
 )
 @_MIN_INDEX
 def export_command(file: Path, data_dir: Path, wal_dir: Path | None, min_index: int) -> None:
-    """Save a stopped member's data as a snapshot file, which etcdutl can also restore."""
+    """Save a stopped member's data as a snapshot file.
+
+    The file can be restored with either zetcdutl or etcdutl.
+    """
     with ProgressBars() as bars:
         size = export(MemberPaths.of_data_dir(data_dir, wal_dir), file, _say, bars.note, min_index)
     if keys_of_environment() is not None:
@@ -333,10 +358,12 @@ def export_command(file: Path, data_dir: Path, wal_dir: Path | None, min_index: 
 @root.command("defrag")
 @click.option("--data-dir", type=_DIRECTORY, required=True)
 @click.option(
-    "--wal-dir", type=_DIRECTORY, help="Directory of the log, if it is not in the data directory."
+    "--wal-dir",
+    type=_DIRECTORY,
+    help="Path to the WAL directory, if it is outside the data directory.",
 )
 def defrag(data_dir: Path, wal_dir: Path | None) -> None:
-    """Defragment the store of a stopped member."""
+    """Defragment a stopped member's store."""
     begun = time.monotonic()
     with ProgressBars() as bars:
         before, after = defragment(MemberPaths.of_data_dir(data_dir, wal_dir), bars.note)
@@ -349,22 +376,28 @@ def defrag(data_dir: Path, wal_dir: Path | None) -> None:
 @root.command("force-new-cluster")
 @click.option("--data-dir", type=_DIRECTORY, required=True)
 @click.option(
-    "--wal-dir", type=_DIRECTORY, help="Directory of the log, if it is not in the data directory."
+    "--wal-dir",
+    type=_DIRECTORY,
+    help="Path to the WAL directory, if it is outside the data directory.",
 )
 @click.option(
     "--bump-revision",
     type=click.IntRange(0, BUMP_REVISION_MAX),
     default=BUMP_REVISION,
     show_default=True,
-    help="Raise the revision by this much and compact there. With 0, the revisions of lost writes are used again.",
+    help="Increase the revision by this amount and compact up to the new revision. If set to 0, the "
+    "revision numbers of lost writes will be reused.",
 )
 @_MIN_INDEX
 def force_new_cluster(
     data_dir: Path, wal_dir: Path | None, bump_revision: int, min_index: int
 ) -> None:
-    """Make a stopped member the only one of its cluster, when the majority is lost for good.
+    """Turn a stopped member into a single-member cluster.
 
-    It keeps all that its files can recover, even if some are damaged. Start it as before, then add new members.
+    Use this command when a majority of the members has been permanently lost.
+
+    The member retains all data that can be recovered from its files, even if some of the files are damaged. Afterward,
+    start the member as usual and add new members.
     """
     with ProgressBars() as bars:
         made = make_lone(
@@ -373,21 +406,20 @@ def force_new_cluster(
     member = f"Member {made.member_id:x}"
     if made.recovered is None:
         sys.stdout.write(
-            f"{member} is the only member of its cluster already; nothing was changed\n"
+            f"{member} is already the only member of its cluster; no changes were made\n"
         )
         return
     sys.stdout.write(
-        f"{member} is the only member of cluster {made.cluster_id:x} now. Removed: "
-        f"{', '.join(made.removed_names()) or 'nobody'}\n"
-        "Start it as before, then add new members: zetcdctl member add\n"
+        f"{member} is now the only member of cluster {made.cluster_id:x}. Removed: {', '.join(made.removed_names()) or 'nobody'}\n"
+        "Start the member as usual, then add new members with: zetcdctl member add\n"
     )
     _say(
-        f"entries up to {made.recovered.index} are recovered from: {', '.join(made.recovered.sources)}"
+        f"log entries up to index {made.recovered.index} were recovered from: {', '.join(made.recovered.sources)}"
     )
     if bump_revision:
         _say(
-            f"its revision will be {bump_revision} higher, and earlier revisions will be compacted, so "
-            "watchers must list again"
+            f"the revision will increase by {bump_revision} and earlier revisions will be compacted, so watch "
+            "clients will need to list their keys again"
         )
 
 
@@ -395,34 +427,44 @@ def force_new_cluster(
 @click.argument("history_id", metavar="ID")
 @click.option("--data-dir", type=_DIRECTORY, required=True)
 @click.option(
-    "--wal-dir", type=_DIRECTORY, help="Directory of the log, if it is not in the data directory."
+    "--wal-dir",
+    type=_DIRECTORY,
+    help="Path to the WAL directory, if it is outside the data directory.",
 )
 def dismiss_history(history_id: str, data_dir: Path, wal_dir: Path | None) -> None:
-    """Make a stopped member ignore an older history that lists it, for good.
+    """Make a stopped member ignore an older cluster history.
 
-    The member's log names the ID. Use this only if you bootstrapped the cluster again on purpose.
+    The member will permanently ignore the specified history, even though that history still includes it in its member
+    list.
+
+    You can find the history ID in the member's log output. Use this command only if you intentionally bootstrapped the
+    cluster again.
     """
     if not re.fullmatch("[0-9a-fA-F]{1,16}", history_id):
-        raise click.BadParameter(f"{history_id!r} is not 1 to 16 hex digits", param_hint="ID")
+        raise click.BadParameter(
+            f"expected 1 to 16 hexadecimal digits, got {history_id!r}", param_hint="ID"
+        )
     dismiss(MemberPaths.of_data_dir(data_dir, wal_dir), int(history_id, 16))
-    sys.stdout.write(f"Dismissed the history {history_id}. Start the member as before\n")
+    sys.stdout.write(f"Dismissed history {history_id}. Start the member as usual\n")
 
 
 @root.command("version")
 def version() -> None:
-    """Show the version."""
+    """Print the zetcdutl version."""
     sys.stdout.write(f"zetcdutl version: {zetcd.__version__}\n")
 
 
 def _accept_write_out(commands: Iterable[click.Command]) -> None:
-    """Let every command accept ``--write-out``, as in etcdutl. Commands that print a single line ignore it."""
+    """Make every command accept ``--write-out``, as etcdutl does. Commands with one-line output ignore it."""
     for command in commands:
         if isinstance(command, click.Group):
             _accept_write_out(command.commands.values())
         elif all(each.name != "write_out" for each in command.params):
             command.params.append(
                 click.Option(
-                    ["-w", "--write-out"], expose_value=False, help="Accepted without effect."
+                    ["-w", "--write-out"],
+                    expose_value=False,
+                    help="Accepted for compatibility but ignored.",
                 )
             )
 
@@ -431,13 +473,13 @@ _accept_write_out(root.commands.values())
 
 
 def add(command: click.Command) -> None:
-    """Register a command that another package defines."""
+    """Register a command defined in another package."""
     _accept_write_out([command])
     root.add_command(command)
 
 
 def run(arguments: list[str]) -> int:
-    """Run one command line; return the exit code."""
+    """Run zetcdutl with the given arguments and return the exit code."""
     try:
         root.main(as_click_wants(root, arguments), prog_name="zetcdutl", standalone_mode=False)
     except ZetcdError as error:
@@ -458,7 +500,7 @@ def run(arguments: list[str]) -> int:
 
 
 def main() -> None:
-    """Run the process's command line."""
+    """Run zetcdutl with the arguments in ``sys.argv``."""
     sys.exit(run(sys.argv[1:]))
 
 

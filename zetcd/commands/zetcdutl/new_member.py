@@ -1,4 +1,4 @@
-"""The options that describe a member of a new cluster, and the instructions for starting it."""
+"""Command-line options and startup instructions for a member of a new cluster."""
 
 from __future__ import annotations
 
@@ -20,24 +20,32 @@ _DEFAULT_PEER_URL: Final = "http://localhost:2380"
 DEFAULT_TOKEN: Final = "etcd-cluster"  # noqa: S105 - part of ids, and no secret
 _OPTIONS: Final = (
     click.option(
-        "--data-dir", type=_DIRECTORY, help="Data directory, new or empty. Default: <name>.zetcd"
+        "--data-dir",
+        type=_DIRECTORY,
+        help="Path to the data directory, which must be new or empty. Default: <name>.zetcd",
     ),
     click.option(
-        "--wal-dir", type=_DIRECTORY, help="Directory of the log. Default: in the data directory."
+        "--wal-dir",
+        type=_DIRECTORY,
+        help="Path to the WAL directory. By default, the WAL is stored in the data directory.",
     ),
     click.option("--name", default="default", show_default=True, help="Name of this member."),
-    click.option("--initial-cluster", default="", help="All members, as name=url,name=url."),
+    click.option(
+        "--initial-cluster",
+        default="",
+        help="All members of the new cluster, in the form name=url,name=url.",
+    ),
     click.option("--initial-advertise-peer-urls", default=_DEFAULT_PEER_URL, show_default=True),
     click.option(
         "--bump-revision",
         default=0,
         type=click.IntRange(0, 2**62),
-        help="Raise the latest revision by this number, so that clients see no revision twice.",
+        help="Increase the latest revision by this amount, so that clients never see a revision number reused.",
     ),
     click.option(
         "--mark-compacted",
         is_flag=True,
-        help="Compact at the raised revision. This flag and --bump-revision must be used together.",
+        help="Compact up to the bumped revision. This flag and --bump-revision must be used together.",
     ),
 )
 
@@ -45,7 +53,7 @@ Decorated = TypeVar("Decorated", bound=Callable[..., object] | click.Command)
 
 
 def member_options(command: Decorated) -> Decorated:
-    """Add the options that `member_of` and `bump_of` read, except for ``--initial-cluster-token``."""
+    """Add the options used by `member_of` and `bump_of`, except for ``--initial-cluster-token``."""
     for option in reversed(_OPTIONS):
         option(command)
     return command
@@ -55,19 +63,17 @@ def bump_of(options: dict[str, object]) -> int:
     """Return the amount by which to bump the revision.
 
     Raises:
-        InvalidArgument: one of the two options that need each other is missing.
+        InvalidArgument: only one of ``--bump-revision`` and ``--mark-compacted`` was given.
     """
     bump, is_marked = options["bump_revision"], bool(options["mark_compacted"])
     assert isinstance(bump, int)
     if is_marked != (bump > 0):
-        raise InvalidArgument(
-            "--mark-compacted is required with --bump-revision, and is not allowed without it"
-        )
+        raise InvalidArgument("--mark-compacted and --bump-revision must be used together")
     return bump
 
 
 def member_of(options: dict[str, object]) -> Config:
-    """Return the configuration of the member that the options describe."""
+    """Build the member's configuration from the command-line options."""
     name = str(options["name"])
     data_dir = options["data_dir"]
     if data_dir is None:
@@ -75,8 +81,8 @@ def member_of(options: dict[str, object]) -> Config:
         other = Path(f"{name}.etcd")
         if other.is_dir() and any(other.iterdir()):
             raise DataDirMismatch(
-                f"{other} holds data, and zetcd etcd would start with that instead of {data_dir}; "
-                f"move it away, or name a directory: --data-dir {data_dir}"
+                f"{other} already contains data, so the zetcd etcd command would use it instead of {data_dir}; "
+                f"move the existing directory elsewhere, or pass --data-dir {data_dir} explicitly"
             )
     return founder_from_table(
         {
@@ -91,7 +97,7 @@ def member_of(options: dict[str, object]) -> Config:
 
 
 def how_to_start(config: Config, *, with_token: bool = False) -> str:
-    """Return instructions for starting the restored member, with etcd's flags and with zetcd's settings."""
+    """Return instructions for starting the restored member with etcd flags or a zetcd configuration file."""
     settings = {"name": config.name, "data-dir": config.data_dir}
     if Path(config.wal_dir).parent != Path(config.data_dir):
         settings["wal-dir"] = config.wal_dir
@@ -100,6 +106,6 @@ def how_to_start(config: Config, *, with_token: bool = False) -> str:
     flags = shlex.join(word for key, value in settings.items() for word in (f"--{key}", value))
     lines = ", ".join(f"{key} = {shown(value)}" for key, value in settings.items())
     return (
-        f"Start it with its URLs and: zetcd etcd {flags}\n"
-        f"or with its configuration: zetcd supervise FILE, where FILE has {lines}\n"
+        f"To start the member, run this command with the member's URL flags added: zetcd etcd {flags}\n"
+        f"To use a configuration file instead, run zetcd supervise FILE, where FILE sets {lines}\n"
     )

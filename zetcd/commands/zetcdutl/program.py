@@ -1,4 +1,4 @@
-"""The program ``zetcdutl``, which adds the archive's ``restore`` command to those of `zetcd.commands.zetcdutl`."""
+"""The ``zetcdutl`` entry point. Extends `zetcd.commands.zetcdutl` with a ``restore`` command for archives."""
 
 from __future__ import annotations
 
@@ -16,13 +16,13 @@ utl.add(
             *(each for each in restore_command.params if each.name != "url"),
         ],
         callback=restore_command.callback,
-        help="Make a data directory from the archive at URL, as zetcd backup restore does.",
+        help="Create a data directory from the archive at URL. This is equivalent to zetcd backup restore.",
     )
 )
 
 
 def main() -> None:
-    """Run the process's command line."""
+    """Run zetcdutl with the arguments in ``sys.argv``."""
     forbid_core_files()
     utl.main()
 

@@ -1,4 +1,4 @@
-"""Secret keys and their files. The client imports this package, so it knows nothing of the server.
+"""Secret keys and key files. The client imports this package, so it must not depend on server code.
 
 Limits
     Keys are read from files. Key management services are not supported.

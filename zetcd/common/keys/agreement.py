@@ -1,14 +1,15 @@
-"""Chooses the keys that encrypt a member's store and its proposals, given the keys of the other members.
+"""Selects the encryption keys for a member's store and proposals, based on the keys its peers have.
 
-Every member executes every proposal, so the log needs a key that all have. Each store is read only by its member.
+Every member applies every proposal, so the log must be encrypted with a key that all members have. A store, by
+contrast, is only read by the member that owns it.
 
     the other members                     store                              proposals
-    have a common key, or are not known   the preferred common key           the same
-    lack the keys                         keeps its key, if it has one       unencrypted, with a warning
-    lack the keys, encryption required    its key, or the first of the file  refused
+    share a key, or are unknown           the preferred shared key           the same key
+    lack the keys                         current key, if any                unencrypted, with a warning
+    lack the keys, encryption required    current key, or first key in file  rejected
 
-While a member replays its log, its view of the other members is outdated. During that time it keeps its store's key,
-and refuses to propose anything unencrypted.
+While a member is replaying its log, its view of the other members is out of date. Until it catches up, it continues to
+use its current store key and refuses to propose unencrypted data.
 """
 
 from __future__ import annotations
@@ -20,13 +21,14 @@ from zetcd.common.keys.encryption import CLEAR, EncryptionKeys
 
 
 class Agreement(NamedTuple):
-    """The keys to use, where `CLEAR` means no encryption."""
+    """The encryption keys selected for the store and the log. `CLEAR` means no encryption."""
 
     store_key: int
     log_key: int
-    #: The members that lack the preferred key, sorted. They are listed only if no key is shared by all members.
+    #: The sorted names of the members that do not have the preferred key. Only set if the members have no key in
+    #: common.
     lacking: tuple[str, ...] = ()
-    #: Why writes are refused, or empty if they are allowed.
+    #: The reason for rejecting writes, or an empty string if writes are allowed.
     refusal: str = ""
 
 
@@ -38,13 +40,13 @@ def agree(
     is_caught_up: bool,
     is_required: bool,
 ) -> Agreement:
-    """Return the keys to use.
+    """Select the encryption keys for the store and the log.
 
     Args:
         keys: this member's keys.
-        others: by name, the ids of the keys of each other member that has published them.
-        store_key: the key that encrypts the store now.
-        is_caught_up: whether ``others`` is current, rather than a past state from log replay.
+        others: the key ids that the other members have published, keyed by member name.
+        store_key: the key that the store is currently encrypted with.
+        is_caught_up: whether ``others`` is up to date, as opposed to an earlier state seen during log replay.
         is_required: the value of ``encryption-required``.
     """
     common = keys.choice([each for each in keys.ids if all(each in ids for ids in others.values())])
@@ -56,7 +58,7 @@ def agree(
     first = keys.choice(keys.ids)
     lacking = tuple(sorted(name for name, ids in others.items() if first not in ids))
     if is_required:
-        refusal = f"encryption-required is set, and {', '.join(lacking)} must get the key first"
+        refusal = f"encryption-required is set, but the key has not been installed on {', '.join(lacking)} yet"
         return Agreement(store_key or first, first, lacking, refusal)
     if not is_caught_up:
         return Agreement(store_key, first, lacking, "the member is still starting")

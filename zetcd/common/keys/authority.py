@@ -1,6 +1,6 @@
-"""Makes certificate authorities and the certificates that they sign, for the operator and for ``zetcd init``.
+"""Creates certificate authorities and issues certificates for the operator and ``zetcd init``.
 
-All certificates pass strict verification, which Python 3.13 turns on by default.
+All certificates pass strict verification, which is enabled by default in Python 3.13.
 """
 
 from __future__ import annotations
@@ -18,7 +18,7 @@ from cryptography.x509.oid import ExtendedKeyUsageOID, NameOID
 
 PrivateKey: TypeAlias = ec.EllipticCurvePrivateKey
 
-#: Certificates are backdated by this much, to allow for clock skew.
+#: How far to backdate certificates to allow for clock skew.
 _BACKDATE_SECONDS: Final = 3600
 _SIGNS_CERTIFICATES: Final = x509.KeyUsage(
     digital_signature=False,
@@ -41,21 +41,21 @@ class Pair(NamedTuple):
 
 
 class Subject(NamedTuple):
-    """The holder of a certificate, and what it may use the certificate for."""
+    """A certificate's subject and permitted uses."""
 
     common_name: str
-    #: The host names and addresses of a server certificate, or empty for other certificates.
+    #: The host names and IP addresses that a server certificate is valid for. Empty for other certificates.
     hosts: Sequence[str] = ()
     is_client: bool = True
 
 
 def new_key() -> PrivateKey:
-    """Return a random key on the curve P-256."""
+    """Generate a random P-256 private key."""
     return ec.generate_private_key(ec.SECP256R1())
 
 
 def new_authority(common_name: str, now: float, expires: float) -> Pair:
-    """Return a self-signed CA that cannot sign intermediate CAs."""
+    """Create a self-signed CA that is not allowed to sign intermediate CAs."""
     key, subject = new_key(), _name(common_name)
     builder = (
         _builder(subject, subject, key, now, expires)
@@ -66,7 +66,7 @@ def new_authority(common_name: str, now: float, expires: float) -> Pair:
 
 
 def issue(issuer: Pair, subject: Subject, key: PrivateKey, now: float, expires: float) -> Pair:
-    """Return a certificate for ``key``, signed by ``issuer``."""
+    """Issue a certificate for ``key``, signed by ``issuer``."""
     usages = [ExtendedKeyUsageOID.SERVER_AUTH] if subject.hosts else []
     usages += [ExtendedKeyUsageOID.CLIENT_AUTH] if subject.is_client else []
     extensions: list[x509.ExtensionType] = [
@@ -82,53 +82,53 @@ def issue(issuer: Pair, subject: Subject, key: PrivateKey, now: float, expires: 
 
 
 def load_key(pem: bytes) -> PrivateKey:
-    """Parse the key in ``pem``. Raise `ValueError` if it has no key of a supported type."""
-    with suppress(TypeError):  # It has a password.
+    """Parse a PEM-encoded private key. Raise `ValueError` if ``pem`` does not contain a supported key."""
+    with suppress(TypeError):  # The key is password-protected.
         key = serialization.load_pem_private_key(pem, None)
         if isinstance(key, PrivateKey):
             return key
-    raise ValueError("it is not an unencrypted elliptic-curve key")
+    raise ValueError("expected an unencrypted elliptic-curve key")
 
 
 def load_pair(certificate: bytes, key: bytes) -> Pair:
-    """Parse a certificate and its key from PEM. Raise `ValueError` if they do not match."""
+    """Parse a PEM-encoded certificate and private key. Raise `ValueError` if they do not match."""
     pair = Pair(x509.load_pem_x509_certificate(certificate), load_key(key))
     if pair.key.public_key() != pair.certificate.public_key():
-        raise ValueError("the key does not belong to the certificate")
+        raise ValueError("the private key does not match the certificate")
     return pair
 
 
 def certificate_pem(certificate: x509.Certificate) -> bytes:
-    """Return the content of a certificate's file."""
+    """Serialize a certificate in PEM format."""
     return certificate.public_bytes(serialization.Encoding.PEM)
 
 
 def key_pem(key: PrivateKey) -> bytes:
-    """Return the content of a private key's file."""
+    """Serialize a private key in PEM format."""
     form = (serialization.Encoding.PEM, serialization.PrivateFormat.PKCS8)
     return key.private_bytes(*form, serialization.NoEncryption())
 
 
 def public_key_pem(key: PrivateKey) -> bytes:
-    """Return the content of the file with the public half of ``key``."""
+    """Serialize the public half of ``key`` in PEM format."""
     form = (serialization.Encoding.PEM, serialization.PublicFormat.SubjectPublicKeyInfo)
     return key.public_key().public_bytes(*form)
 
 
 def expiry(certificate: x509.Certificate) -> float:
-    """Return when a certificate expires, in seconds since 1970."""
+    """Return a certificate's expiration time as a Unix timestamp."""
     return certificate.not_valid_after_utc.timestamp()
 
 
 def hosts_of(certificate: x509.Certificate) -> tuple[str, ...]:
-    """Return the names and addresses for which a certificate is valid, sorted."""
+    """Return the host names and IP addresses that a certificate is valid for, in sorted order."""
     values = (each.value for each in certificate.extensions)
     lists = (each for each in values if isinstance(each, x509.SubjectAlternativeName))
     return tuple(sorted(str(name.value) for each in lists for name in each))
 
 
 def common_name_of(name: x509.Name) -> str:
-    """Return the common name of a subject or an issuer; empty if it has none."""
+    """Return the common name of a subject or issuer, or an empty string if there is none."""
     return "".join(str(each.value) for each in name.get_attributes_for_oid(NameOID.COMMON_NAME))
 
 

@@ -1,13 +1,14 @@
-"""Creates and reads the key files that encrypt the native protocol.
+"""Creates and reads the key files used to encrypt native protocol connections.
 
-Each line holds a key followed by its owner's name. A line that begins with ``#`` is a comment.
+Each line contains a key followed by its owner's name. Lines starting with ``#`` are comments.
 
     curve-public Yne@$w-vo<fVvi]a<NY6T1ed:M$fCG*[IaLV{hID alice
     curve-secret D:)Q[IlAW!ahhC2ac:9*A}h:p?([4%wOTJ%JR%cs alice
 
-A file may hold any number of public keys, so files can be joined with ``cat``. Keys are in ZeroMQ's Z85 (RFC 32).
+A file can contain any number of public keys, so files can be concatenated with ``cat``. Keys use ZeroMQ's Z85 encoding
+(RFC 32).
 
-Invariant: no error and no repr shows a secret key.
+Invariant: secret keys never appear in error messages or reprs.
 """
 
 from __future__ import annotations
@@ -28,17 +29,17 @@ _PUBLIC: Final = "curve-public"
 _SECRET: Final = "curve-secret"  # noqa: S105 - a word before keys
 _KEY_CHARACTERS: Final = 40
 _KEY_BYTES: Final = 32
-#: The size limit of a key file, which is enough for a million clients.
+#: The maximum size of a key file. This is enough for a million clients.
 _FILE_BYTES_MAX: Final = 128 * 1024 * 1024
-_MAKE: Final = "make keys with: zetcd keys NAME"
-_WRITABLE: Final = "use --dir to name a directory that exists and that you may write to"
+_MAKE: Final = "generate a key pair with: zetcd keys NAME"
+_WRITABLE: Final = "use --dir to specify an existing, writable directory"
 
 
 class UnusableKeys(ValueError):
-    """A file of keys cannot be used."""
+    """Raised when a key file is invalid or cannot be read or written."""
 
     def __init__(self, path: str, why: str, mend: str) -> None:
-        """Name the file, the reason, and what to do."""
+        """Build the error message from the file path, the reason and the suggested fix."""
         super().__init__(f"{path}: {why}; {mend}")
         self.path = path
         self.why = why
@@ -47,7 +48,7 @@ class UnusableKeys(ValueError):
 
 @dataclass(frozen=True, slots=True)
 class KeyPair:
-    """A secret key, and the public one that belongs to it; both in Z85."""
+    """A secret key and its matching public key, both Z85-encoded."""
 
     public: bytes
     secret: bytes = field(repr=False)
@@ -60,20 +61,20 @@ class KeyPair:
         return cls(public, secret, name)
 
     def secret_line(self) -> str:
-        """Return the line of the secret key's file."""
+        """Format the secret key as a line for a key file."""
         return f"{_SECRET} {_text(self.secret)} {self.name}\n"
 
     def public_line(self) -> str:
-        """Return the line for a file of public keys."""
+        """Format the public key as a line for a key file."""
         return f"{_PUBLIC} {_text(self.public)} {self.name}\n"
 
 
 class KeyOwner(NamedTuple):
-    """The owner of the key that encrypts a connection."""
+    """The owner of the key used to encrypt a connection."""
 
-    #: The public key in Z85.
+    #: The Z85-encoded public key.
     public: bytes
-    #: The user's name; "" if the key belongs to no user.
+    #: The user name, or an empty string if the key is not associated with a user.
     name: str
 
 
@@ -85,26 +86,32 @@ class _Line(NamedTuple):
 
 
 def write_keys(directory: Path, name: str) -> tuple[Path, Path]:
-    """Create a key pair for ``name``, and return the paths of the secret and the public key file.
+    """Generate a key pair for ``name`` and return the paths of the secret and public key files.
 
-    Only its owner can read the secret file.
+    The secret key file is readable only by its owner.
 
     Raises:
-        UnusableKeys: a file already exists, or cannot be written; or the name is not a valid file name.
+        UnusableKeys: one of the files already exists or cannot be written, or ``name`` is not a valid file name.
     """
     if name != name.strip() or not name.isprintable() or "/" in name or name in ("", ".", ".."):
         raise UnusableKeys(
             repr(name),
-            "is not valid as the name of a file",
-            "use printable characters other than a slash",
+            "is not a valid file name",
+            "use only printable characters and no slashes",
         )
     _need_encryption(name)
     pair = KeyPair.new(name)
     secret, public = directory / f"{name}.key", directory / f"{name}.pub"
     for file in (secret, public):
         if file.exists():
-            raise UnusableKeys(str(file), "is there already", "name another directory with --dir")
-    _write(secret, 0o600, f"# Whoever has this file is {name}.\n{pair.secret_line()}")
+            raise UnusableKeys(
+                str(file), "already exists", "use --dir to specify a different directory"
+            )
+    _write(
+        secret,
+        0o600,
+        f"# Anyone who has this file can authenticate as {name}.\n{pair.secret_line()}",
+    )
     _write(public, 0o644, pair.public_line())
     return secret, public
 
@@ -117,7 +124,7 @@ def _write(file: Path, mode: int, text: str) -> None:
     try:
         descriptor = os.open(file, os.O_WRONLY | os.O_CREAT | os.O_EXCL, mode)
         with os.fdopen(descriptor, "w", encoding="utf-8") as stream:
-            # The mode must not depend on the umask.
+            # Set the mode explicitly so that the umask does not affect it.
             os.fchmod(descriptor, mode)
             stream.write(text)
     except OSError as error:
@@ -126,7 +133,7 @@ def _write(file: Path, mode: int, text: str) -> None:
 
 
 def read_pair(path: str) -> KeyPair:
-    """Read a file with one secret key, and return the key pair.
+    """Load a key pair from a file that contains exactly one secret key.
 
     Raises:
         UnusableKeys: the file is unreadable or invalid.
@@ -134,16 +141,16 @@ def read_pair(path: str) -> KeyPair:
     lines = list(_lines(path))
     secrets = [line for line in lines if line.kind == _SECRET]
     if not secrets:
-        why = "holds only public keys" if lines else "holds no key"
-        raise UnusableKeys(path, why, f"name the file that ends in .key, or {_MAKE}")
+        why = "contains only public keys" if lines else "contains no keys"
+        raise UnusableKeys(path, why, f"specify the .key file, or {_MAKE}")
     if len(secrets) > 1:
-        raise UnusableKeys(path, f"holds {len(secrets)} secret keys", "leave one")
+        raise UnusableKeys(path, f"contains {len(secrets)} secret keys", "remove all but one")
     found = secrets[0]
     return KeyPair(zmq.curve_public(found.key), found.key, found.name)
 
 
 def read_public(path: str) -> dict[bytes, str]:
-    """Return the public keys in a file, with their owners.
+    """Read a public key file and return a mapping from each key to its owner's name.
 
     Raises:
         UnusableKeys: the file is unreadable or invalid.
@@ -151,19 +158,21 @@ def read_public(path: str) -> dict[bytes, str]:
     found: dict[bytes, str] = {}
     for line in _lines(path):
         if line.kind == _SECRET:
-            why = f"line {line.number} holds a secret key, which only its owner should have"
-            raise UnusableKeys(path, why, "replace it with the line from the .pub file")
+            why = f"line {line.number} contains a secret key, which should never be shared"
+            raise UnusableKeys(path, why, "replace it with the public key from the .pub file")
         if found.setdefault(line.key, line.name) != line.name:
-            why = f"line {line.number} gives a key to {line.name} that already belongs to {found[line.key]}"
+            why = f"the key for {line.name} on line {line.number} is already assigned to {found[line.key]}"
             raise UnusableKeys(path, why, "remove one of the two lines")
     return found
 
 
 def _need_encryption(path: str) -> None:
-    """Raise an error if ZeroMQ was built without encryption."""
+    """Raise an error if ZeroMQ was built without encryption support."""
     if not zmq.has("curve"):
-        why = "needs encryption, and ZeroMQ was built without it"
-        raise UnusableKeys(path, why, "install pyzmq from its wheels, or libzmq with libsodium")
+        why = "cannot be used because ZeroMQ was built without encryption support"
+        raise UnusableKeys(
+            path, why, "install pyzmq from a wheel, or install a libzmq built with libsodium"
+        )
 
 
 def _lines(path: str) -> Iterator[_Line]:
@@ -173,11 +182,11 @@ def _lines(path: str) -> Iterator[_Line]:
         if not text or text.startswith("#"):
             continue
         if text.startswith("-----BEGIN "):
-            why = "holds certificates or keys of TLS, which https:// endpoints use"
+            why = "contains TLS certificates or keys, which are meant for https:// endpoints"
             raise UnusableKeys(path, why, _MAKE)
         kind, key, name = (*text.split(maxsplit=2), "", "", "")[:3]
         if kind not in (_PUBLIC, _SECRET) or not _is_key(key) or not name.isprintable():
-            why = f'line {number} is not "{_PUBLIC} KEY NAME", with a KEY of 40 characters'
+            why = f'line {number} is not of the form "{_PUBLIC} KEY NAME", where KEY is 40 characters long'
             raise UnusableKeys(path, why, _MAKE)
         yield _Line(number, kind, key.encode("ascii"), name)
 
@@ -187,7 +196,7 @@ def _content(path: str) -> str:
         with Path(path).open("rb") as stream:
             data = stream.read(_FILE_BYTES_MAX + 1)
     except (OSError, ValueError) as error:
-        # A path with a null character raises ValueError.
+        # ValueError is raised if the path contains a null character.
         reason = error.strerror if isinstance(error, OSError) else error
         raise UnusableKeys(path, f"cannot be read: {reason}", advice_for(error)) from None
     try:
@@ -195,7 +204,7 @@ def _content(path: str) -> str:
             return data.decode("utf-8")
     except UnicodeDecodeError:
         pass
-    raise UnusableKeys(path, "is not a text file with keys", _MAKE)
+    raise UnusableKeys(path, "is not a valid plain-text key file", _MAKE)
 
 
 def _is_key(text: str) -> bool:

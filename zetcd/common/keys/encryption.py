@@ -1,26 +1,27 @@
-"""Encryption at rest: the key file, and the format of encrypted data.
+"""Defines the key file and the data format used for encryption at rest.
 
-A key is a line of text, 32 random bytes in base64; a line that begins with ``#`` is a comment. The first key
-encrypts, and all keys decrypt. If the first line is ``clear``, new data is not encrypted::
+The key file contains one key per line, each consisting of 32 random bytes encoded in base64. Lines starting with ``#``
+are comments. The first key is used for encryption, and any of the keys can be used for decryption. If the first line is
+``clear``, new data is not encrypted. A key file looks like this::
 
     # openssl rand -base64 32
     5vXq0Jt2l9yBzn1pKq0mF3c0pTnQy8m1g3aSx4w7rZk=
 
-Encrypted data names the key that it needs::
+Encrypted data includes the id of the key required to decrypt it::
 
     0      1          5               21          33
     +------+----------+---------------+-----------+-----------------+------------+
     | 0xC1 | key id   | salt          | nonce     | AES-256-GCM     | tag (16)   |
     +------+----------+---------------+-----------+-----------------+------------+
 
-No store record or log batch begins with 0xC1, so unencrypted data can be told from encrypted data.
+Unencrypted store records and log batches never begin with 0xC1, so the first byte shows whether data is encrypted.
 
-Each process encrypts with its own key, which is the HMAC-SHA-256 of the file's key and a random salt. Random nonces are
-therefore safe however much a cluster writes, and a cloned process does not repeat any of them.
+Each process derives its own encryption key by applying HMAC-SHA-256 to the configured key and a random salt. This makes
+random nonces safe no matter how much data a cluster writes, and a cloned process does not reuse any nonces.
 
 Invariants
-    - No error and no repr shows a key.
-    - Data can be decrypted only with the ``place`` argument with which it was encrypted.
+    - Keys never appear in error messages or reprs.
+    - Decryption succeeds only with the same ``place`` argument that was used for encryption.
 """
 
 from __future__ import annotations
@@ -37,57 +38,67 @@ from zetcd.common.keys.unreadable import advice_for
 from zetcd.errors import ConfigError, DamagedCiphertext, MissingEncryptionKey, Problem
 
 if TYPE_CHECKING:
-    # At run time, only members with keys load cryptography.
+    # At run time, the cryptography package is only imported on members that have encryption keys.
     from cryptography.hazmat.primitives.ciphers.aead import AESGCM
 
-#: The first byte of encrypted data. MessagePack never uses it, and no revision grows large enough to begin with it.
+#: The byte that marks the start of encrypted data. MessagePack never uses this byte, and revisions never grow large
+#: enough to start with it.
 MARK: Final = b"\xc1"
-#: The key id of unencrypted data.
+#: The key id that denotes unencrypted data.
 CLEAR: Final = 0
-#: The ``place`` argument for encrypting a log entry's data.
+#: The ``place`` argument used when encrypting log entry data.
 LOG: Final = b"log"
-#: The environment variable that names the key file for ``zetcd etcd``, and for tools that read stopped members and
-#: archives.
+#: The environment variable that specifies the key file for ``zetcd etcd`` and for tools that read archives or a stopped
+#: member's data.
 KEY_FILE_VARIABLE: Final = "ZETCD_ENCRYPTION_KEY_FILE"
-#: Sets ``encryption-required`` for ``zetcd etcd``.
+#: The environment variable that sets ``encryption-required`` for ``zetcd etcd``.
 REQUIRED_VARIABLE: Final = "ZETCD_ENCRYPTION_REQUIRED"
-#: The note that a program with encryption keys prints when it exports a file for etcd.
-EXPORT_NOTE: Final = "the snapshot is not encrypted: anyone who has the file can read all values"
-#: The number of bytes that encryption adds.
+#: The note printed when a snapshot is exported in etcd's format while encryption keys are configured.
+EXPORT_NOTE: Final = (
+    "the snapshot is not encrypted, so anyone with access to the file can read all values"
+)
+#: The size overhead of encryption, in bytes.
 OVERHEAD_BYTES: Final = 49
 
 _SETTING: Final = "encryption-key-file"
-_ASK: Final = f"set {_SETTING}, or the variable {KEY_FILE_VARIABLE} for zetcd etcd and for tools"
+_ASK: Final = (
+    f"set {_SETTING} (for zetcd etcd and the command-line tools, set the {KEY_FILE_VARIABLE} environment "
+    "variable)"
+)
 _HEAD: Final = struct.Struct(">cI16s")
 _SALT_BYTES: Final = 16
 _NONCE_BYTES: Final = 12
 _NONCE_END: Final = _HEAD.size + _NONCE_BYTES
 _KEY_BYTES: Final = 32
-#: The limit on messages per salt, which keeps the probability of a nonce collision at 2^-33 (NIST SP 800-38D).
+#: The maximum number of messages to encrypt with one salt. This limits the probability of a nonce collision to 2^-33
+#: (NIST SP 800-38D).
 _MESSAGES_PER_SALT: Final = 2**32
-#: The size of the cache of per-process keys. Each start of a member adds a few.
+#: The maximum number of per-process keys to cache. A few new keys are derived every time a member starts.
 _CIPHERS_MAX: Final = 1024
-#: A larger file cannot be a key file.
+#: The maximum size of a key file.
 _FILE_BYTES_MAX: Final = 64 * 1024
-_MAKE: Final = "make a key with: openssl rand -base64 32"
+_MAKE: Final = "generate a key with: openssl rand -base64 32"
 
 
 def key_name(key_id: int) -> str:
-    """Return a key's display name, a fingerprint that does not reveal the key."""
+    """Return a fingerprint that identifies a key in messages without revealing the key itself."""
     return f"{key_id:08x}"
 
 
 def key_of(content: bytes) -> int:
-    """Return the id of the key that decrypts ``content``, or `CLEAR` if it is unencrypted."""
+    """Return the id of the key that ``content`` was encrypted with, or `CLEAR` if it is unencrypted."""
     key_id: int = _HEAD.unpack_from(content)[1] if content[:1] == MARK else CLEAR
     return key_id
 
 
 class EncryptionKeys:
-    """The keys of one process. Nothing is encrypted until `use` selects a key."""
+    """The encryption keys available to a process. Nothing is encrypted until a key is selected with `use`."""
 
     def __init__(self, keys: Iterable[bytes | None], source: str = "") -> None:
-        """Store 32-byte keys read from ``source``, with the preferred key first. None means no encryption."""
+        """Initialize with the 32-byte keys read from ``source``, in order of preference.
+
+        A None entry stands for no encryption.
+        """
         self._source = source
         self._keys: dict[int, bytes] = {}
         preferred: list[int] = []
@@ -97,7 +108,7 @@ class EncryptionKeys:
             if key is not None:
                 self._keys[key_id] = key
         self._preferred = tuple(preferred)
-        #: Id of the key that encrypts now.
+        #: The id of the key currently used for encryption.
         self.current = CLEAR
         self._ciphers: dict[bytes, AESGCM] = {}
         self._head = b""
@@ -106,33 +117,36 @@ class EncryptionKeys:
 
     @property
     def ids(self) -> tuple[int, ...]:
-        """Ids of all keys, ascending."""
+        """All key ids, in ascending order."""
         return tuple(sorted(self._keys))
 
     @property
     def allows_clear(self) -> bool:
-        """Whether the file has the line ``clear``."""
+        """Whether the key file contains a ``clear`` line."""
         return CLEAR in self._preferred
 
     def copy(self) -> EncryptionKeys:
-        """Return a copy with the same keys, which can select a different key for encryption."""
+        """Return a copy that has the same keys but selects its current key independently."""
         return EncryptionKeys([self._keys.get(each) for each in self._preferred], self._source)
 
     def choice(self, known: Collection[int]) -> int:
-        """Return the key to encrypt with, given that all readers have the keys in ``known``."""
+        """Return the id of the preferred encryption key that all readers have, or `CLEAR` for no encryption.
+
+        ``known`` contains the ids of the keys that are available to all readers.
+        """
         return next((each for each in self._preferred if each == CLEAR or each in known), CLEAR)
 
     def use(self, key_id: int) -> None:
-        """Encrypt with this key from now on."""
+        """Use the given key for all subsequent encryption."""
         if key_id != self.current:
             self.current, self._messages_left = key_id, 0
 
     def missing(self, ids: Iterable[int]) -> MissingEncryptionKey | None:
-        """Return an error that names the missing keys, or None if no key is missing."""
+        """Return an error listing the keys in ``ids`` that are missing, or None if all are available."""
         names = [key_name(each) for each in ids if each != CLEAR and each not in self._keys]
         if not names:
             return None
-        where = f"not in {self._source}" if self._source else f"needed: {_ASK}"
+        where = f"missing from {self._source}" if self._source else f"needed: {_ASK}"
         return MissingEncryptionKey(f"key {', '.join(names)} is {where}")
 
     def is_current(self, content: bytes) -> bool:
@@ -140,7 +154,7 @@ class EncryptionKeys:
         return key_of(content) == self.current
 
     def encrypt(self, content: bytes, place: bytes) -> bytes:
-        """Encrypt data for storage at ``place``. Decrypting it needs the same ``place``."""
+        """Encrypt data to be stored at ``place``. The same ``place`` is required to decrypt it."""
         if self.current == CLEAR:
             return content
         if not self._messages_left:
@@ -152,11 +166,11 @@ class EncryptionKeys:
         return self._head + nonce + self._cipher.encrypt(nonce, content, place)
 
     def decrypt(self, content: bytes, place: bytes) -> bytes:
-        """Return the decrypted content; ``content`` itself if it is unencrypted.
+        """Decrypt ``content``, or return it unchanged if it is not encrypted.
 
         Raises:
-            MissingEncryptionKey: this process does not have the key.
-            DamagedCiphertext: the data was altered, or was encrypted for another ``place``.
+            MissingEncryptionKey: the required key is not available to this process.
+            DamagedCiphertext: the data has been modified, or was encrypted for a different ``place``.
         """
         if content[:1] != MARK:
             return content
@@ -167,10 +181,10 @@ class EncryptionKeys:
                 cipher = self._cipher_of(head)
             return cipher.decrypt(content[_HEAD.size : _NONCE_END], content[_NONCE_END:], place)
         except (_invalid_tag(), ValueError, struct.error):
-            raise DamagedCiphertext(f"{len(content)} bytes cannot be decrypted") from None
+            raise DamagedCiphertext(f"failed to decrypt {len(content)} bytes") from None
 
     def _cipher_of(self, head: bytes) -> AESGCM:
-        """Return the cipher of the process that wrote ``head``."""
+        """Derive and cache the per-process cipher identified by the header ``head``."""
         from cryptography.hazmat.primitives.ciphers.aead import AESGCM  # noqa: PLC0415
 
         _, key_id, salt = _HEAD.unpack(head)
@@ -190,15 +204,16 @@ def _invalid_tag() -> type[Exception]:
     return InvalidTag
 
 
-#: The keys of a process without a key file. Any encrypted data is reported as missing its key.
+#: The empty key set, used when no key file is configured. Trying to decrypt encrypted data with it raises a missing key
+#: error.
 NO_KEYS: Final = EncryptionKeys(())
 
 
 def read_keys(path: str, *, is_required: bool = False) -> EncryptionKeys | None:
-    """Return the keys in a file; None if ``path`` is empty.
+    """Load the keys from a key file, or return None if ``path`` is empty.
 
     Raises:
-        ConfigError: the file is unusable, or has the line ``clear`` although ``is_required`` is true.
+        ConfigError: the file is unreadable or invalid, or it contains a ``clear`` line and ``is_required`` is true.
     """
     if not path:
         return None
@@ -210,28 +225,32 @@ def read_keys(path: str, *, is_required: bool = False) -> EncryptionKeys | None:
         key = None if text == "clear" else _key(text)
         if key is not None and len(key) != _KEY_BYTES:
             raise _unusable(
-                path, f"line {number} is not a key of {_KEY_BYTES} bytes in base64", _MAKE
+                path, f"line {number} is not a base64-encoded {_KEY_BYTES}-byte key", _MAKE
             )
         if key is None and is_required:
             raise _unusable(
-                path, f'line {number} is "clear"', "remove it, or unset encryption-required"
+                path, f'line {number} is "clear"', "remove that line, or unset encryption-required"
             )
         if key in keys:
-            raise _unusable(path, f"line {number} repeats an earlier one", "remove it")
+            raise _unusable(
+                path, f"line {number} is a duplicate of an earlier line", "remove the duplicate"
+            )
         keys.append(key)
     if not any(keys):
-        raise _unusable(path, "holds no key", _MAKE)
+        raise _unusable(path, "contains no keys", _MAKE)
     return EncryptionKeys(keys, path)
 
 
 def keys_of_environment(configured: str = "") -> EncryptionKeys | None:
-    """Return the encryption keys for a tool (not a member), ready for use, or None if no key file is set.
+    """Load the encryption keys for a tool (as opposed to a member) and select the preferred key.
+
+    Return None if no key file is configured.
 
     Args:
-        configured: the ``encryption-key-file`` of a configuration; it takes precedence over `KEY_FILE_VARIABLE`.
+        configured: the value of the ``encryption-key-file`` setting, which takes precedence over `KEY_FILE_VARIABLE`.
 
     Raises:
-        ConfigError: the file cannot be used.
+        ConfigError: the key file is unreadable or invalid.
     """
     keys = read_keys(configured or os.environ.get(KEY_FILE_VARIABLE, ""))
     if keys is not None:
@@ -240,7 +259,7 @@ def keys_of_environment(configured: str = "") -> EncryptionKeys | None:
 
 
 def _id_of(key: bytes) -> int:
-    """Derive an id from a key, so that users need not assign ids."""
+    """Derive a key's id from the key itself, so that users do not have to assign ids."""
     return int.from_bytes(hmac.digest(key, b"id", "sha256")[:4], "big") or 1
 
 
@@ -261,7 +280,7 @@ def _text(path: str) -> str:
         raise _unusable(path, f"cannot be read: {error.strerror}", advice_for(error)) from None
     except ValueError:
         pass
-    raise _unusable(path, "is not a text file with keys", _MAKE)
+    raise _unusable(path, "is not a valid plain-text key file", _MAKE)
 
 
 def _unusable(path: str, why: str, advice: str) -> ConfigError:

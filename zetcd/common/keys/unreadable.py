@@ -1,4 +1,4 @@
-"""Advice for a file that cannot be opened, shared by the client and the member."""
+"""Suggests fixes for files that cannot be opened. Used by both clients and members."""
 
 from __future__ import annotations
 
@@ -7,15 +7,20 @@ import os
 from typing import Final
 
 _ADVICE: Final = {
-    errno.ENOENT: "correct the path, or put the file there",
+    errno.ENOENT: "correct the path or create the file",
     errno.ENOTDIR: "correct the path",
-    errno.EISDIR: "name a file in that directory",
+    errno.EISDIR: "specify a file rather than a directory",
 }
 
 
-def advice_for(error: OSError | ValueError, otherwise: str = "fix it, or name another file") -> str:
-    """Return advice for the error, or ``otherwise`` if there is no specific advice."""
+def advice_for(
+    error: OSError | ValueError, otherwise: str = "fix the file or specify a different one"
+) -> str:
+    """Return a suggested fix for the error, falling back to ``otherwise`` if there is no specific one."""
     number = error.errno if isinstance(error, OSError) else None
     if number == errno.EACCES:
-        return f"let user {os.geteuid()} read it and enter its directories (chown, chmod)"
+        return (
+            f"use chown or chmod to give user {os.geteuid()} permission to read the file and access its parent "
+            "directories"
+        )
     return _ADVICE.get(number or 0, otherwise)

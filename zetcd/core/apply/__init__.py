@@ -1,37 +1,38 @@
-"""The state machine: executes the replicated log on keys, leases and members.
+"""Implements the state machine, which applies the replicated log to keys, leases and members.
 
-This package is pure: it reaches its tables through a `Backend`, and takes the time as an argument.
+This package is pure. It accesses its tables through a `Backend` and takes the current time as an argument.
 
 How it works
-    `Applier.apply_entries` takes committed entries and executes them in one write transaction that also stores the
-    index of the last one. A NORMAL entry holds a `ProposalBatch`: requests that one gateway collected. The requests run
-    in order, and each is atomic and has its own revision. A failed request changes nothing and does not affect the next
-    one. The output consists of encoded responses for the gateways of this node, events for the watch actor, and
+    `Applier.apply_entries` executes committed entries in a single write transaction, which also stores the index of the
+    last entry. A NORMAL entry contains a `ProposalBatch` of requests collected by one gateway. The requests run in
+    order, and each is atomic and has its own revision. A failed request makes no changes and does not affect later
+    requests. The output consists of encoded responses for this node's gateways, events for the watch actor, and
     membership changes for the raft actor.
 
-    Worked example: entry 7 of term 3 holds [put a=1, put a with an unknown lease, compaction at 9].
+    For example, suppose entry 7 in term 3 contains [put a=1, put a with an unknown lease, compaction at 9].
 
         before   consistent index 6, revision 4
-        put      revision 5, record and index entry written     answer PutResponse(revision 5)
-        put      lease unknown: nothing written                 answer LeaseNotFound, errors = (1,)
-        compact  9 is in the future: nothing written            answer FutureRev, errors = (1, 2)
-        commit   consistent index 7, applied term 3, revision 5: one transaction
+        put      revision 5, record and index entry written     returns PutResponse(revision 5)
+        put      unknown lease, nothing written                 returns LeaseNotFound, errors = (1,)
+        compact  9 is a future revision, nothing written        returns FutureRev, errors = (1, 2)
+        commit   consistent index 7, applied term 3 and revision 5 are saved in one transaction
 
-Everything that must be the same on every member is derived from the log alone. State that differs between members is
-never replicated: who leads, when a lease expires, and how much history a compaction has removed.
+All state that must be identical across members is derived solely from the log. Member-specific state is never
+replicated. This includes the current leader, lease expiry times and compaction progress.
 
 Users
-    While authentication is on, each request is authorized just before it runs, against the permissions at that point in
-    the log (`zetcd.core.auth`). `ProposalBatch` identifies each request's user. The node's own requests are marked as
-    internal and are not checked. A request that is refused changes nothing, but its entry counts as applied.
+    When authentication is enabled, each request is authorized just before it runs, using the permissions in effect at
+    that point in the log (see `zetcd.core.auth`). `ProposalBatch` identifies the user for each request. The node's own
+    requests are marked as internal and skip this check. A rejected request makes no changes, but its entry still counts
+    as applied.
 
 Errors
-    Only errors with ``is_deterministic`` are returned to clients. Any other error ends the process, because this
-    member's result might differ from that of the other members.
+    Only errors marked ``is_deterministic`` are returned to clients. Any other error terminates the process, because
+    this member might have produced a different result from the other members.
 
 Limits
-    This package does not check the quota: gateways check it, refuse requests, and raise NOSPACE. As in etcd,
-    deleting very many keys takes one revision, and later batches wait for it.
+    This package does not enforce the quota. The gateways do so by rejecting requests and raising the NOSPACE alarm. As
+    in etcd, even a very large delete is applied as a single revision, and it blocks later batches until it finishes.
 """
 
 from zetcd.core.apply.applier import Applier, ApplierOptions

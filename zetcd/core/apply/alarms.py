@@ -1,11 +1,11 @@
-"""Tracks which alarms are active, and which requests they forbid. Alarms are replicated.
+"""Tracks the active alarms and the requests that they block. Alarms are replicated.
 
-As in etcd, an alarm on one member affects the whole cluster. Every member refuses the forbidden requests, so that all
-members keep executing the same requests with the same results.
+As in etcd, an alarm on one member affects the whole cluster. Every member rejects the blocked requests, so all members
+continue to execute the same requests with the same results.
 
-    NOSPACE    forbids requests that need space: put, lease grant, transactions that may put
-    CORRUPT    forbids every change: put, delete, transaction, compaction, lease grant and revoke,
-               and a range that goes through the log; reads outside the log continue
+    NOSPACE    blocks requests that consume space: puts, lease grants, transactions containing a put
+    CORRUPT    blocks all changes (put, delete, transaction, compaction, lease grant and revoke)
+               and range requests that go through the log; other reads are still served
 """
 
 from __future__ import annotations
@@ -29,7 +29,7 @@ _DECODER: Final = decoder_of(AlarmMember)
 _FORBIDDEN_BY_CORRUPT: Final = kinds_with(Forbidden.IF_CORRUPT, Forbidden.IF_CORRUPT_OR_FULL)
 _NEED_ROOM: Final = kinds_with(Forbidden.IF_CORRUPT_OR_FULL)
 
-#: Member ids are unsigned 64-bit numbers.
+#: Member ids are unsigned 64-bit integers.
 _MEMBER_ID_MAX: Final = 2**64 - 1
 
 
@@ -41,12 +41,12 @@ def check_alarm(request: AlarmRequest) -> None:
     """
     if not 0 <= request.member_id <= _MEMBER_ID_MAX:
         raise InvalidArgument(
-            field="member_id", value=request.member_id, limit="an unsigned 64-bit number"
+            field="member_id", value=request.member_id, limit="an unsigned 64-bit integer"
         )
 
 
 class _Key(NamedTuple):
-    """The key of an alarm. Keys sort by kind, then by member."""
+    """Identifies an alarm. Keys sort by alarm type, then by member id."""
 
     alarm: AlarmType
     member_id: NodeID
@@ -55,13 +55,13 @@ class _Key(NamedTuple):
 class Alarms:
     """The active alarms.
 
-    Invariant: ``active`` matches the ALARM table, apart from the open transaction.
+    Invariant: ``active`` matches the ALARM table, except for uncommitted changes in the open transaction.
     """
 
     __slots__ = ("active",)
 
     def __init__(self, alarms: Iterable[AlarmMember] = ()) -> None:
-        #: The active alarms. There are usually none, so most requests only need to test that this is empty.
+        #: The active alarms. This is normally empty, so most requests only need a quick emptiness check.
         self.active: dict[_Key, AlarmMember] = {
             _Key(each.alarm, each.member_id): each for each in alarms
         }
@@ -73,14 +73,14 @@ class Alarms:
 
     @property
     def forbids_revoking(self) -> bool:
-        """Whether an alarm forbids revoking leases."""
+        """Whether an active alarm blocks lease revocation."""
         return self.is_corrupt
 
     def check(self, request: Proposal) -> None:
-        """Refuse a request that an active alarm forbids.
+        """Reject the request if an active alarm blocks it.
 
         Raises:
-            Corrupt, NoSpace: as in etcd.
+            Corrupt, NoSpace: the corresponding alarm blocks the request, as in etcd.
         """
         if type(request) in _FORBIDDEN_BY_CORRUPT and self._is_on(AlarmType.CORRUPT):
             raise Corrupt
@@ -88,14 +88,14 @@ class Alarms:
             raise NoSpace
 
     def listed(self, alarm: AlarmType = AlarmType.NONE) -> tuple[AlarmMember, ...]:
-        """Return the alarms of one kind, or all alarms for NONE, sorted by kind and then by member."""
+        """Return the alarms of the given type (all alarms if it is NONE), sorted by type and then by member id."""
         keys = sorted(key for key in self.active if alarm in (AlarmType.NONE, key.alarm))
         return tuple(self.active[key] for key in keys)
 
     def activate(
         self, transaction: WriteTransaction, member_id: NodeID, alarm: AlarmType
     ) -> tuple[AlarmMember, ...]:
-        """Activate an alarm and return it, even if it was already active. NONE activates nothing."""
+        """Activate an alarm and return it, even if it was already active. Do nothing if the type is NONE."""
         if alarm is AlarmType.NONE:
             return ()
         key, member = _Key(alarm, member_id), AlarmMember(member_id, alarm)
@@ -107,7 +107,7 @@ class Alarms:
     def deactivate(
         self, transaction: WriteTransaction, member_id: NodeID, alarm: AlarmType
     ) -> tuple[AlarmMember, ...]:
-        """Clear an alarm and return it; return nothing if it was not active."""
+        """Clear an alarm and return it, or return an empty tuple if it was not active."""
         key = _Key(alarm, member_id)
         member = self.active.pop(key, None)
         if member is None:
@@ -120,19 +120,19 @@ class Alarms:
 
 
 def _needs_room(request: Proposal) -> bool:
-    """Return whether a request may make the store grow."""
+    """Return whether a request could increase the size of the store."""
     if isinstance(request, TxnRequest):
         return any(_needs_room(each) for each in request.success + request.failure)
     return type(request) in _NEED_ROOM
 
 
 def load_alarms(transaction: ReadTransaction | WriteTransaction) -> tuple[AlarmMember, ...]:
-    """Return the active alarms, sorted by kind and then by member."""
+    """Load the active alarms, sorted by type and then by member id."""
     stored = transaction.table(Table.ALARM).scan(b"", None)
     return tuple(_DECODER.decode(packed) for _, packed in stored)
 
 
 def alarm_text(alarm: AlarmMember) -> str:
-    """Return an alarm as etcd shows it in a member's status, including the trailing space."""
+    """Format an alarm the way etcd does in a member's status, including the trailing space."""
     member = f"memberID:{alarm.member_id} " if alarm.member_id else ""
     return f"{member}alarm:{alarm.alarm.name} "

@@ -1,13 +1,13 @@
-"""Executes log entries, which changes the tables and produces responses and events.
+"""Executes log entries, updating the tables and producing responses and events.
 
-One call of `Applier.apply_entries` is one write transaction, which holds the changes of all
-entries together with the consistent index. So the tables always show a prefix of the log, and a
-restart knows which entries they already hold.
+Each call to `Applier.apply_entries` uses a single write transaction that contains both the entries' changes and the
+consistent index. As a result, the tables always reflect a prefix of the log, and a restarted member can tell which
+entries have already been applied.
 
-During a long transaction, the applier calls back between slices of the work (`zetcd.core.mvcc.slices`).
+A long transaction is split into slices, and the applier invokes a callback between them (see `zetcd.core.mvcc.slices`).
 
-After any exception the transaction is discarded, but the lessor may be ahead of it. The applier must not be used
-again: the process exits, and restarts from its tables.
+If an exception is raised, the transaction is rolled back, but changes to the lessor are not. The applier must not be
+used after that. Instead, the process exits and reloads its state from the tables on restart.
 """
 
 from __future__ import annotations
@@ -57,11 +57,11 @@ from zetcd.messages.raft import ConfChange, ConfState, EntryType, LogEntry
 _BATCH_DECODER: Final = decoder_of(ProposalBatch)
 _CONF_CHANGE_DECODER: Final = decoder_of(ConfChange)
 _ORIGIN_DECODER: Final = decoder_of(Origin)
-#: Abilities of a member that has published none.
+#: Default capabilities for a member that has not published any.
 _NO_ABILITIES: Final = tables.Abilities()
 _NOT_HELD: Final = 2**63 - 1
-#: A reduced size limit for an entry's responses. It applies if no client is waiting for them, or if the entry may have
-#: crashed an earlier process.
+#: A reduced limit on an entry's total response size, used when no client is waiting for the responses or when the entry
+#: may have crashed a previous process.
 _SPARE_RESPONSE_BYTES: Final = 16 * 1024 * 1024
 _FIELDS: Final = decoder_of(list[msgspec.Raw])
 _REQUESTS: Final = decoder_of(list[list[msgspec.Raw]])
@@ -75,23 +75,24 @@ _REQUESTS_AT: Final = ProposalBatch.__struct_fields__.index("requests")
 
 @dataclass(frozen=True, slots=True)
 class ApplierOptions:
-    """The configuration of an applier."""
+    """Configuration options for `Applier`."""
 
-    #: Id of this member. Responses are built for the batches that it proposed.
+    #: This member's id. Responses are only built for batches that this member proposed.
     node_id: NodeID
-    #: This process's `Config.start_id`, or None if it is unknown. Batches with another start id were proposed before a
+    #: This process's `Config.start_id`, or None if unknown. Batches with a different start id were proposed before a
     #: restart, so no client is waiting for them.
     start_id: int | None = None
-    #: Limit on the key and value bytes in one entry's responses. Further requests run, but get no response.
+    #: Maximum total size of the keys and values in one entry's responses. Requests beyond this limit are still
+    #: executed, but their responses are discarded.
     response_bytes_max: int = 1 << 30
-    #: Amount of work between two pauses, measured in keys.
+    #: Number of keys to process between pauses.
     slice_keys: int = SLICE_KEYS
-    #: Maximum number of sessions in the table of fences. It must be the same on every member.
+    #: Maximum number of sessions in the fence table. This value must be the same on every member.
     fenced_sessions_max: int = SESSIONS_MAX
 
 
 class Applier:
-    """Executes the log on the tables of one member.
+    """Applies log entries to a member's tables.
 
     Invariants:
         - ``state``, ``conf_state``, ``members``, ``removed``, ``alarms``, ``permissions``, the limits and the leases of
@@ -100,57 +101,57 @@ class Applier:
     """
 
     def __init__(self, backend: Backend, lessor: Lessor, options: ApplierOptions) -> None:
-        """Load all state except the keys. Call `tables.initialise` first."""
+        """Load all state except the keys. `tables.initialise` must have been called first."""
         self._backend = backend
         self._options = options
         self.lessor = lessor
         #: The index of the entry that is being executed, or 0 between entries.
         self.executing: Index = 0
-        #: The store's revision before that entry.
+        #: The store revision before the current entry started executing.
         self.revision_before: Revision = 0
-        #: Index of an entry that crashed an earlier process.
+        #: The index of an entry that caused a previous process to crash.
         self.failed_before: Index = 0
-        #: The open transaction, for callers that read during a pause.
+        #: The open transaction, exposed so that callers can read from it while the applier is paused between slices.
         self.transaction: WriteTransaction | None = None
         self._execution: BatchExecution | None = None
         self._pause: Callable[[], float] | None = None
-        #: A compaction beyond this revision must not remove history yet; see `hold_history`.
+        #: History removal is deferred for compactions beyond this revision. See `hold_history`.
         self._held_revision: Revision = _NOT_HELD
-        #: The compact revision that this process's last compaction step used.
+        #: The compact revision used by the most recent compaction step in this process.
         self._removing_revision: Revision = 0
         self.recent_changes = RecentChanges()
         with backend.read() as transaction:
-            #: The store's applied index and revisions. Other classes only read them.
+            #: The store's applied index and revisions. Read-only outside this class.
             self.state: StoreState = load_state(transaction)
-            #: Membership at the consistent index.
+            #: The cluster membership as of the consistent index.
             self.conf_state: ConfState = tables.load_conf_state(transaction)
             self._members = tables.load_members(transaction)
             self._removed = tables.load_removed(transaction)
             self._abilities = tables.load_abilities(transaction)
-            #: The cluster version, which determines the formats to write. Other classes only read it.
+            #: The cluster version, which determines which data formats are written. Read-only outside this class.
             self.version = StoredVersion(transaction, self.state.consistent_index)
-            #: Whether the cluster is a standby, or is held for a cutover. Other classes only read this.
+            #: Tracks whether the cluster is a standby or is on hold for a cutover. Read-only outside this class.
             self.role = StoredRole(transaction)
-            #: The active alarms. Other classes only read them.
+            #: The active alarms. Read-only outside this class.
             self.alarms = Alarms(load_alarms(transaction))
-            #: The users' permissions. Other classes may read them after calling `refresh` with their own transaction.
+            #: User permissions. To read them from outside this class, first call `refresh` with your own transaction.
             self.permissions = Permissions(AuthTables(transaction))
             self._limits = Limits(AuthTables(transaction))
-            #: The fences, which identify writes that must have no effect. Other classes only read them.
+            #: The fences, which identify writes that must not be applied. Read-only outside this class.
             self.fences = Fences(transaction, options.fenced_sessions_max)
             self._recent = RecentWrites(
                 self.state.current_revision, is_first=not self.state.consistent_index
             )
-            #: The number of live keys in each block of the index. Other classes only read the counts.
+            #: The number of live keys in each index block. Read-only outside this class.
             self.key_counts = KeyCounts()
             self.key_counts.restore(transaction, self.state)
-            #: Digest of the effects of all entries; other classes only read it.
+            #: Running digest of the changes made by all entries. Read-only outside this class.
             self.digest = RunningDigest(transaction, self.state.consistent_index)
             lessor.restore(tables.load_leases(transaction))
 
     @property
     def members(self) -> tuple[Member, ...]:
-        """The member table, sorted by id."""
+        """The current members, sorted by id."""
         return tuple(self._members[member_id] for member_id in sorted(self._members))
 
     @property
@@ -160,20 +161,20 @@ class Applier:
 
     @property
     def without_users(self) -> tuple[NodeID, ...]:
-        """The serving members that have not published support for users and roles, ascending."""
+        """The sorted ids of the serving members that have not published support for users and roles."""
         return tuple(
             [each.id for each in self._serving() if not self.abilities_of(each.id).log_version]
         )
 
     @property
     def outdated(self) -> tuple[NodeID, ...]:
-        """The serving members that have not published support for this member's log version, ascending."""
+        """The sorted ids of the serving members that have not published support for this member's log version."""
         ids = [each.id for each in self._serving()]
         return tuple([each for each in ids if self.abilities_of(each).log_version < LOG_VERSION])
 
     @property
     def keys_of_others(self) -> dict[str, tuple[int, ...]]:
-        """The encryption key ids of the other serving members, by name and member id."""
+        """The encryption key ids of every other serving member, keyed by member name and id."""
         return {
             f"{each.name} ({each.id:x})": self.abilities_of(each.id).encryption_keys
             for each in self._serving()
@@ -193,7 +194,7 @@ class Applier:
 
     @property
     def lacks_token_key(self) -> bool:
-        """Whether authentication is on without a key to sign tokens, as is the case after an import."""
+        """Whether authentication is enabled but there is no token signing key, as happens after an import."""
         if not self.permissions.is_enabled:
             return False
         with self._backend.read() as transaction:
@@ -206,19 +207,19 @@ class Applier:
 
     @property
     def is_compacting(self) -> bool:
-        """Whether history can be removed now. If so, call `compact_step` between batches."""
+        """Whether compacted history is ready to be removed. If so, call `compact_step` between batches."""
         state = self.state
         return is_compacting(state) and state.compact_finished_revision < self._held_revision
 
     @property
     def is_history_held(self) -> bool:
-        """Whether a reader has asked for history to be kept."""
+        """Whether a reader has requested that history be retained."""
         return self._held_revision != _NOT_HELD
 
     def hold_history(self, revision: Revision | None) -> None:
-        """Stop compactions beyond ``revision`` from removing history. Passing None releases the hold.
+        """Prevent compactions beyond ``revision`` from removing history. Pass None to release the hold.
 
-        A hold cannot protect history that may already have been removed. The reader detects that case.
+        A hold cannot protect history that may already have been removed. The reader is responsible for detecting this.
         """
         if revision is None:
             self._held_revision = _NOT_HELD
@@ -229,16 +230,17 @@ class Applier:
     def apply_entries(
         self, entries: Sequence[LogEntry], now: float, pause: Callable[[], float] | None = None
     ) -> ApplyOutput:
-        """Execute committed entries in one transaction, which is committed on return.
+        """Execute committed log entries in a single transaction, and commit it before returning.
 
         Args:
-            entries: Consecutive entries. Those that the tables already hold are skipped.
-            now: Monotonic time in seconds, for leases that start to run.
-            pause: Called between the slices of a long entry; returns the time. If given, the transaction ends after the
-                first entry that had a pause, and the caller passes in the rest again.
+            entries: Consecutive log entries. Any that have already been applied are skipped.
+            now: Monotonic time in seconds, used to start lease timers.
+            pause: A callback that is invoked between slices of a long-running entry and returns the current time. If
+                provided, the transaction is committed after the first entry that pauses, and the caller must resubmit
+                the remaining entries.
 
         Raises:
-            InvariantViolation: there is a gap, or an entry differs from the one already applied.
+            InvariantViolation: the entries have a gap, or an entry conflicts with one that was already applied.
         """
         output = ApplyOutput()
         fresh = self._fresh(entries, output)
@@ -280,7 +282,7 @@ class Applier:
         return output
 
     def _save(self, transaction: WriteTransaction, last: LogEntry) -> None:
-        """Store the applied index, and the state that was kept in memory during the transaction."""
+        """Save the applied index and any state that was buffered in memory during the transaction."""
         self._check_continuity(transaction)
         self.digest.save(transaction)
         if self._limits.usage is not None:
@@ -293,13 +295,13 @@ class Applier:
         self.key_counts.save(transaction, self.state)
 
     def _check_continuity(self, transaction: WriteTransaction) -> None:
-        """Detect a store that has reverted to an earlier state.
+        """Check that the store has not reverted to an earlier state.
 
-        A lost or misplaced page can cause this while leaving the tables consistent.
+        A lost or misplaced page can revert the store while leaving its tables internally consistent.
         """
         stored, applied = load_consistent_index(transaction), self.state.consistent_index
         if stored != applied:
-            reason = f"the store is at index {stored}, but was at {applied}"
+            reason = f"the store is at index {stored}, but was previously at index {applied}"
             raise transaction.table(Table.META).damaged(reason)
 
     def _apply_and_digest(
@@ -335,7 +337,10 @@ class Applier:
             end_live_hash(transaction)
 
     def give_up_responses(self) -> None:
-        """Stop collecting keys for the current entry's responses. Call this in a pause if no client is waiting."""
+        """Stop collecting keys for the current entry's responses.
+
+        Call this between slices if no client is waiting for the responses.
+        """
         if self._execution is not None:
             self._execution.give_up_responses()
 
@@ -345,13 +350,13 @@ class Applier:
             self._execution.now = self._pause()
 
     def compact_step(self, records_max: int, removed_max: int = sys.maxsize) -> CompactionStep:
-        """Remove a slice of compacted history in a transaction of its own."""
+        """Remove one slice of compacted history in a separate transaction."""
         if not self.is_compacting:
             return CompactionStep(is_finished=True, removed=0)
         revision = min(self.state.compact_revision, self._held_revision)
         if revision != self._removing_revision:
-            # Restart at sub-revision 0, because steps that were limited by a history hold may have left tombstones in
-            # their last revision.
+            # Restart from sub-revision 0. If a history hold cut earlier steps short, they may have left tombstones in
+            # the last revision they processed.
             self._removing_revision, self.state.compact_next_sub = revision, 0
         with self._backend.write() as transaction:
             self._check_continuity(transaction)
@@ -369,7 +374,7 @@ class Applier:
         return step
 
     def count_step(self) -> None:
-        """Count the next uncounted keys. Call this while `KeyCounts.has_step` is true."""
+        """Count the next batch of uncounted keys. Call this repeatedly while `KeyCounts.has_step` is true."""
         with self._backend.write() as transaction:
             self.key_counts.step(transaction)
             self.key_counts.save(transaction, self.state)
@@ -421,7 +426,7 @@ class Applier:
             assert sorted(stored) == sorted(known)
 
     def _fresh(self, entries: Sequence[LogEntry], output: ApplyOutput) -> Sequence[LogEntry]:
-        """Return the entries that the tables do not hold yet."""
+        """Return the entries that have not been applied yet."""
         applied = self.state.consistent_index
         skipped = 0
         for entry in entries:
@@ -429,8 +434,8 @@ class Applier:
                 break
             if entry.index == applied and entry.term != self.state.applied_term:
                 raise InvariantViolation(
-                    f"entry {entry.index} was applied with term {self.state.applied_term}, "
-                    f"the log now has term {entry.term}"
+                    f"entry {entry.index} was applied with term {self.state.applied_term}, but now has term "
+                    f"{entry.term} in the log"
                 )
             skipped += 1
         output.counts.entries_skipped = skipped
@@ -438,7 +443,7 @@ class Applier:
         for offset, entry in enumerate(fresh, start=1):
             if entry.index != applied + offset:
                 raise InvariantViolation(
-                    f"entry {entry.index} follows entry {applied + offset - 1}"
+                    f"entries are not consecutive: entry {entry.index} follows entry {applied + offset - 1}"
                 )
         return fresh
 
@@ -449,9 +454,9 @@ class Applier:
         entry: LogEntry,
         output: ApplyOutput,
     ) -> bool:
-        """Execute one entry, and return whether it requests a digest step.
+        """Execute one entry and return whether it is a request to advance the running digest by one step.
 
-        An entry without data, such as a new leader's first, does nothing.
+        An empty entry, such as the first entry from a new leader, is a no-op.
         """
         try:
             if entry.type is EntryType.CONF_CHANGE:
@@ -479,7 +484,7 @@ class Applier:
         entry: LogEntry,
         output: ApplyOutput,
     ) -> None:
-        """Execute the requests of one batch. Each request is atomic."""
+        """Execute the requests in a batch. Each request is atomic."""
         wants_responses = batch.origin.node_id == self._options.node_id
         execution.begin_batch(
             batch, entry, self._room_for(batch, entry), wants_responses=wants_responses
@@ -512,7 +517,7 @@ class Applier:
             output.results.append(ResultsDue(batch.origin, results, execution.compact_revision))
 
     def _remember(self, write_ids: bytes, bodies: list[bytes], errors: list[int]) -> None:
-        """Record which writes of a batch were executed."""
+        """Record which writes in a batch were executed."""
         if errors:
             write_ids = without(
                 write_ids, [each for each in errors if bodies[each] != RESPONSE_GIVEN_UP]
@@ -522,7 +527,7 @@ class Applier:
     def _fence(
         self, fences: tuple[Fence, ...], entry: LogEntry, *, wants_responses: bool
     ) -> list[bytes]:
-        """Execute fences, which are never refused; return their responses."""
+        """Apply the fences and return their encoded responses. Fences are never rejected."""
         assert self.transaction is not None
         header = ResponseHeader(self.state.current_revision, entry.term)
         self._recent.begin_entry()
@@ -537,7 +542,7 @@ class Applier:
         return bodies
 
     def _room_for(self, batch: ProposalBatch, entry: LogEntry) -> int:
-        """Return how many bytes of keys and values the responses to a batch may have."""
+        """Return the maximum total size, in bytes, of the keys and values in a batch's responses."""
         options = self._options
         is_awaited = options.start_id is None or options.start_id == batch.origin.start_id
         if is_awaited and entry.index != self.failed_before:
@@ -568,7 +573,7 @@ class Applier:
                 output.changes_due.append(ChangeDue(origin, changed))
 
     def _remove_member(self, transaction: WriteTransaction, node_id: NodeID) -> None:
-        """Record a member as removed."""
+        """Record that a member has been removed."""
         member = self._members.pop(node_id, None)
         if member is not None:
             tables.delete_member(transaction, node_id)
@@ -577,13 +582,16 @@ class Applier:
 
 
 def check_requirement(entry: LogEntry, needs: Requirement | None) -> None:
-    """Raise `UnknownEntry` if ``entry`` needs a later version than this one."""
+    """Raise `UnknownEntry` if ``entry`` requires a newer version of zetcd."""
     if needs is not None and needs.log_version > LOG_VERSION:
         raise _unknown(entry, f"zetcd {needs.release} or later")
 
 
 def check_undecodable(entry: LogEntry) -> None:
-    """Raise `UnknownEntry` if an undecodable batch comes from a later version, rather than being damaged."""
+    """Raise `UnknownEntry` if a batch failed to decode because a newer version of zetcd wrote it.
+
+    Return normally if the batch is simply damaged.
+    """
     try:
         fields = _FIELDS.decode(entry.data)
         if len(fields) > _NEEDS_AT:
@@ -593,11 +601,11 @@ def check_undecodable(entry: LogEntry) -> None:
         return
     for tag in tags:
         if tag not in TAGS:
-            raise _unknown(entry, f"a later version for its request of type {tag}")
+            raise _unknown(entry, f"a newer version that supports request type {tag}")
 
 
 def _unknown(entry: LogEntry, wanted: str) -> UnknownEntry:
     return UnknownEntry(
-        f"entry {entry.index} needs {wanted}, and this is zetcd {zetcd.__version__}. "
-        "Upgrade this member and start it again; its data is intact"
+        f"entry {entry.index} requires {wanted}, but this member is running zetcd {zetcd.__version__}. Upgrade "
+        "and restart this member; its data is intact"
     )

@@ -1,9 +1,9 @@
-"""The layout of users and roles in the table AUTH. Gateways read that table too.
+"""Defines how users and roles are stored in the AUTH table, which the gateways also read.
 
-s          → encoded `AuthState`; the default applies if it is missing u + name   → encoded `User` r + name   → encoded
-`Role` m + name   → encoded `Limit` of a user p + prefix → encoded `Limit` of a prefix n + prefix → encoded `StoredUse`:
-the usage of a prefix that has a limit on keys or bytes k + name   → encoded `StoredUse`: the same for the ranges that a
-user may write
+Key s → encoded `AuthState`. The default state applies if this key is missing.
+Keys u + name and r + name → encoded `User` and `Role`, respectively.
+Keys m + name and p + prefix → encoded `Limit` for a user and a prefix, respectively.
+Keys k + name and n + prefix → encoded `StoredUse` for a key or byte limit on a user's writable ranges or a prefix.
 """
 
 from __future__ import annotations
@@ -53,7 +53,7 @@ _KINDS: Final = {
 
 
 def encode_limit(limit: Limit) -> bytes:
-    """Encode a limit. Every version that supports all of the limit's values produces the same bytes."""
+    """Encode a limit, producing identical bytes in every release that supports all of the fields it sets."""
     if has_budget(limit):
         return encode(limit)
     return msgpack.encode(astuple(limit)[: 8 if limit.write_rate else 7])
@@ -70,7 +70,7 @@ def record_name(key: bytes) -> str:
 
 
 def record_text(key: bytes, packed: bytes) -> str:
-    """Return a record as human-readable text, without its password hash or keys.
+    """Format a record as human-readable text, omitting password hashes and secret keys.
 
     Raises:
         ValueError: the record is invalid.
@@ -80,7 +80,7 @@ def record_text(key: bytes, packed: bytes) -> str:
         return f"{'on' if state.is_enabled else 'off'} at revision {state.revision}"
     if key[:1] == _USER:
         user = _USER_DECODER.decode(packed)
-        return f"roles {', '.join(user.roles) or 'none'}, password of revision {user.since}"
+        return f"roles {', '.join(user.roles) or 'none'}, password set at revision {user.since}"
     if key[:1] in (_USER_LIMIT, _PREFIX_LIMIT):
         return request_text(_LIMIT_DECODER.decode(packed))
     if key[:1] in (_USE, _USER_USE):
@@ -93,7 +93,7 @@ def record_text(key: bytes, packed: bytes) -> str:
 
 
 class AuthTables:
-    """Users and roles as a transaction sees them; implements `zetcd.core.auth.Records`."""
+    """Provides read access to users and roles within a transaction. Implements `zetcd.core.auth.Records`."""
 
     def __init__(self, transaction: ReadTransaction | WriteTransaction) -> None:
         self._stored = transaction.table(Table.AUTH)
@@ -127,7 +127,7 @@ class AuthTables:
                 yield _LIMIT_DECODER.decode(packed)
 
     def uses(self) -> dict[Holder, StoredUse]:
-        """Return the stored usage of each limit on keys or bytes."""
+        """Return the stored usage for each key or byte limit."""
         uses: dict[Holder, StoredUse] = {}
         for key, packed in self._stored.scan(_USE, _USES_STOP):
             uses["", key[1:]] = _USE_DECODER.decode(packed)
@@ -137,10 +137,10 @@ class AuthTables:
 
 
 class WritableAuthTables(AuthTables):
-    """Users and roles in a write transaction; implements `zetcd.core.auth.users.WritableRecords`."""
+    """Provides write access to users and roles. Implements `zetcd.core.auth.users.WritableRecords`."""
 
     def __init__(self, transaction: WriteTransaction, slicer: Slicer | None = None) -> None:
-        """Read and write in ``transaction``; ``slicer`` counts the users that are read and written."""
+        """Wrap ``transaction``. Each user that is read or written counts as one unit of work for ``slicer``."""
         super().__init__(transaction)
         self._table = transaction.table(Table.AUTH)
         self._slicer = slicer or Slicer()
@@ -173,13 +173,17 @@ class WritableAuthTables(AuthTables):
         self._table.delete(_limit_key(limit))
 
     def save_use(self, holder: Holder, use: StoredUse | None) -> None:
-        """Store the usage of a limit, or delete it if ``use`` is None (keys and bytes are no longer limited)."""
+        """Save the usage record for a limit.
+
+        If ``use`` is None, delete the record because there is no longer a key or byte limit.
+        """
         user, prefix = holder
         key = _USER_USE + user.encode() if user else _USE + prefix
         if use is None:
             self._table.delete(key)
         else:
-            # Omit the last field if it is unset, so that members of earlier releases store identical bytes.
+            # Omit the last field if it is unset, so that the bytes match those stored by members running earlier
+            # releases.
             fields = astuple(use)
             self._table.put(key, msgpack.encode(fields if use.skips_compacted else fields[:3]))
 

@@ -1,7 +1,8 @@
-"""Tracks which leases may be changed by entries that are committed but not yet applied.
+"""Tracks which leases could be affected by entries that have been committed but not yet applied.
 
-A keep-alive normally waits until everything committed before it is applied. Behind a long entry, that wait could
-outlast the lease. So the keep-alive is answered at once if no pending entry can change the answer.
+A keep-alive normally waits until all previously committed entries have been applied. If one of those entries takes a
+long time, the lease could expire during the wait. To prevent this, the response is sent immediately if no pending entry
+can affect it.
 """
 
 from __future__ import annotations
@@ -26,14 +27,15 @@ from zetcd.messages.raft import EntryType, LogEntry
 
 _BATCH_DECODER: Final = decoder_of(ProposalBatch)
 _AUTH_CHANGES: Final = frozenset(get_args(AuthChange))
-#: The request types that write keys or leases. If `Backlog` has no rule for one, it assumes that anything may change.
+#: The request types that modify keys or leases. If `Backlog` does not handle one of these types explicitly, it assumes
+#: that anything may change.
 _WRITES: Final = kinds_with(Repeated.IF_NOT_EXECUTED)
-#: Limit on the deleted ranges that are tracked. Beyond it, any key is assumed to be deleted.
+#: Maximum number of deleted ranges to track. If there are more, every key is treated as potentially deleted.
 RANGES_MAX: Final = 256
 
 
 class Backlog:
-    """The possible effects of the pending entries, from the one being executed up to ``last_index``."""
+    """Tracks the possible effects of pending entries, from the current entry through ``last_index``."""
 
     __slots__ = (
         "_keys",
@@ -48,26 +50,28 @@ class Backlog:
     )
 
     def __init__(self, applied: Index) -> None:
-        """Start after the entry ``applied``."""
+        """Create an empty backlog that starts after index ``applied``."""
         self.last_index = applied
         self.granted: set[LeaseID] = set()
-        #: Leases that are revoked or expired.
+        #: Leases that a pending entry revokes or expires.
         self.ended: set[LeaseID] = set()
-        #: The smallest remaining TTL among each lease's pending checkpoints, or 0 if they only clear its checkpoint.
+        #: Maps each lease to the smallest remaining TTL in its pending checkpoints. The value is 0 if the pending
+        #: entries only clear the lease's checkpoint.
         self.checkpoints: dict[LeaseID, int] = {}
-        #: Leases whose last checkpoint has a remaining TTL of 0.
+        #: Leases whose latest pending checkpoint has a remaining TTL of 0.
         self.cleared: set[LeaseID] = set()
         #: Whether a pending entry changes users or roles.
         self.changes_permissions = False
-        #: Whether the effects of some entry are unknown, because it cannot be decoded or has an unknown request type.
+        #: Whether any pending entry has unknown effects because it cannot be decoded or contains an unknown request
+        #: type.
         self.is_unreadable = False
-        #: The individual keys that are written or deleted.
+        #: The individual keys that pending entries write or delete.
         self._keys: set[bytes] = set()
-        #: The ranges that are deleted.
+        #: The key ranges that pending entries delete.
         self._ranges: dict[tuple[bytes, bytes], None] = {}
 
     def add(self, entries: Iterable[LogEntry]) -> None:
-        """Add the next entries, which must be decrypted."""
+        """Add the next entries to the backlog. They must already be decrypted."""
         for entry in entries:
             self.last_index = max(self.last_index, entry.index)
             if entry.type is EntryType.NORMAL and entry.data:
@@ -111,7 +115,7 @@ class Backlog:
             self.cleared.add(lease_id)
 
     def _add_keys(self, request: RequestOp) -> None:
-        """Note the keys that a request may change, in either branch of a transaction."""
+        """Record the keys that a request may modify, including those in both branches of a transaction."""
         operations: list[RequestOp] = [request]
         while operations:
             operation = operations.pop()

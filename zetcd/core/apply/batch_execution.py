@@ -1,8 +1,8 @@
-"""Executes requests one after the other in one write transaction.
+"""Executes requests sequentially in a single write transaction.
 
-A request is validated against the state before its first change, so that an error leaves nothing behind and affects
-no other request in the batch. Only deterministic errors may be returned to clients. Any other exception propagates,
-and ends the process.
+Each request is validated against the current state before it modifies anything, so a failed request leaves no partial
+changes and does not affect the rest of the batch. Only deterministic errors may be returned to clients. Any other
+exception propagates and terminates the process.
 """
 
 from __future__ import annotations
@@ -125,19 +125,17 @@ from zetcd.messages.node import Proposal, ProposalBatch
 from zetcd.messages.raft import LogEntry
 from zetcd.messages.standby import ReplayRequest, SwitchRequest
 
-#: Answer to internal requests, which have no response of their own.
+#: Placeholder result for internal requests, which have no response type.
 NIL: Final = encode(None)
 
 
 _NOBODY: Final = Caller()
-#: Limit on the total response size of an entry whose requests have budgets. A single request with a larger budget may
-#: exceed it. The value affects results, so it must be the same on all members.
+#: Maximum total response size for an entry whose requests have budgets. A single request may exceed this limit if its
+#: own budget is larger. The value affects request results, so it must be the same on all members.
 _ENTRY_RESPONSE_BYTES_MAX: Final = 1 << 30
 
 
-_TOO_LARGE: Final = (
-    "the request was executed, but its response exceeds [gateway] write-response-bytes-max"
-)
+_TOO_LARGE: Final = "the request was executed, but its response exceeds the [gateway] write-response-bytes-max limit"
 
 
 class _ResponseGivenUp(Exception):
@@ -145,35 +143,35 @@ class _ResponseGivenUp(Exception):
 
 
 def caller_at(callers: tuple[Caller, ...], caller_of: bytes, position: int) -> Caller:
-    """Return the caller of the request at ``position`` in a `ProposalBatch`."""
+    """Return the caller that submitted the request at ``position`` in a `ProposalBatch`."""
     number = caller_of[position] if position < len(caller_of) else 0
     return callers[number] if number < len(callers) else _NOBODY
 
 
 def error_body(error: ZetcdError) -> bytes:
-    """Return the encoded answer to a request that failed."""
+    """Encode the error response for a failed request."""
     return encode(
         ErrorBody(error.number, int(error.code), error.text, int(error.retry), error.detail)
     )
 
 
-#: The only error that a request can return after it was executed.
+#: The only error that can be returned for a request that has already been executed.
 RESPONSE_GIVEN_UP: Final = error_body(UnknownError(_TOO_LARGE))
-#: Answers to fenced writes.
+#: Encoded error responses for fenced writes.
 FENCED_BODIES: Final = {
     FENCED: error_body(Fenced()),
     BELOW_FLOOR: error_body(
-        Fenced("the session is older than the table of fences; send the request again")
+        Fenced("the session predates the oldest record in the fence table; retry the request")
     ),
 }
 
 
 class BatchExecution:
-    """Executes requests in one write transaction, and lives as long as that transaction.
+    """Executes requests in a single write transaction. An instance is valid only for that transaction.
 
     Invariants:
-        - Between requests ``writer`` has no pending changes.
-        - ``output.revisions`` is ascending and holds every revision whose changes the writer has listed.
+        - ``writer`` has no pending changes between requests.
+        - ``output.revisions`` contains, in ascending order, every revision for which the writer listed changes.
     """
 
     def __init__(  # noqa: PLR0913 - all the state that requests change
@@ -193,7 +191,10 @@ class BatchExecution:
         abilities: dict[NodeID, tables.Abilities],
         now: float,
     ) -> None:
-        """Execute in ``transaction``, which ``writer`` also uses. The other arguments are modified in place."""
+        """Prepare to execute requests in ``transaction``, which must be the one that ``writer`` uses.
+
+        The other arguments are modified in place.
+        """
         self._transaction = transaction
         self._state = writer.state
         self._lessor = lessor
@@ -208,29 +209,30 @@ class BatchExecution:
         self._role = role
         self._members = members
         self._abilities = abilities
-        #: The callers of the batch that is being executed; see `ProposalBatch`.
+        #: The callers that submitted the requests in the current batch. See `ProposalBatch`.
         self.callers: tuple[Caller, ...] = ()
         self.caller_of = b""
         self.is_internal = False
         self.budgets: tuple[Budget, ...] = ()
-        #: Bytes that the batch's requests have counted towards `_ENTRY_RESPONSE_BYTES_MAX` so far.
+        #: Number of response bytes counted toward `_ENTRY_RESPONSE_BYTES_MAX` so far in the current batch.
         self._response_bytes = 0
         self._position = 0
-        #: The caller of the last request that was authorized.
+        #: The caller that submitted the most recently authorized request.
         self._caller = _NOBODY
         #: Index of the entry that is being executed.
         self.index: Index = 0
         self.term: Term = 0
         self.now = now
-        #: Whether a client waits for the answers.
+        #: Whether a client is waiting for the responses.
         self.wants_responses = False
-        #: The revision of the physical compaction that the answers wait for, or 0 if there is none.
+        #: The revision of the physical compaction that must finish before the responses are sent, or 0 if there is
+        #: none.
         self.compact_revision: Revision = 0
 
     def begin_batch(
         self, batch: ProposalBatch, entry: LogEntry, room_bytes: int, *, wants_responses: bool
     ) -> None:
-        """Prepare to execute a batch, allowing its responses up to ``room_bytes`` of keys and values."""
+        """Prepare to execute a batch, limiting the keys and values in its responses to ``room_bytes`` in total."""
         self.index = entry.index
         self.term = entry.term
         self.wants_responses = wants_responses
@@ -240,20 +242,21 @@ class BatchExecution:
         self.is_internal = batch.is_internal
         self.budgets = batch.budgets
         self._response_bytes = 0
-        # A member that sends no responses does not need to collect keys for them.
+        # There is no need to collect keys if this member will not send the responses.
         self._writer.room.left = room_bytes if self.wants_responses else 0
         self._writer.room.is_exceeded = False
         self._writer.slicer.worked(len(batch.requests))
 
     def give_up_responses(self) -> None:
-        """Stop adding keys to the responses to this batch."""
+        """Stop collecting keys for the current batch's responses."""
         self._writer.room.left = 0
 
     def execute(self, request: Proposal, position: int = 0) -> tuple[bytes, bool]:
-        """Execute one request, the one at ``position`` of its batch.
+        """Execute a single request. ``position`` is the request's position within its batch.
 
         Returns:
-            The encoded response (possibly empty, if nobody wants it) and whether it is an error.
+            A tuple of the encoded response and whether it is an error. The response may be empty if no client is
+            waiting for it.
         """
         self._position = position
         try:
@@ -275,11 +278,11 @@ class BatchExecution:
             if not error.is_deterministic:
                 raise
             if self._writer.events or self._writer.unlisted:
-                raise InvariantViolation("a failed request has left changes") from error
+                raise InvariantViolation("a failed request left partial changes behind") from error
             return error_body(error) if self.wants_responses else b"", True
 
     def _keys_of_lease(self, lease_id: LeaseID) -> list[bytes]:
-        """Return a subset of a lease's keys that is enough to check write permission for all of them."""
+        """Return a subset of a lease's keys that is sufficient to verify write permission for all of them."""
         if lease_id not in self._lessor.leases:
             return []
         ranges = self._permissions.grants_of(self._caller).writable()
@@ -294,15 +297,15 @@ class BatchExecution:
         return Meter(self.budgets[number if number < len(self.budgets) else 0])
 
     def _check_cost(self, operations: Sequence[RequestOp], meter: Meter | None) -> None:
-        """Refuse operations that exceed the request's budget or the entry's total response size."""
+        """Reject operations that exceed the request's budget or the entry's total response size limit."""
         if meter is None:
             return
         check_cost(self._writer.view, operations, meter, self._writer.slicer)
         total = self._response_bytes + meter.response_bytes
         if self._response_bytes and meter.response_bytes and total > _ENTRY_RESPONSE_BYTES_MAX:
             raise LimitReached(
-                f"the responses to this request and those proposed with it have {total} bytes, and the limit is "
-                f"{_ENTRY_RESPONSE_BYTES_MAX}; send large requests one after the other"
+                f"the responses to this request and others in the same batch total {total} bytes, which exceeds "
+                f"the limit of {_ENTRY_RESPONSE_BYTES_MAX}; send large requests one at a time"
             )
         self._response_bytes = total
 
@@ -310,14 +313,14 @@ class BatchExecution:
         """Encode a response that may contain keys.
 
         Raises:
-            _ResponseGivenUp: the response lacks some of its keys.
+            _ResponseGivenUp: some keys were omitted from the response because of the size limit.
         """
         if self._writer.room.is_exceeded:
             raise _ResponseGivenUp
         return encode(response)
 
     def _user(self) -> str:
-        """Return the user who makes the current request, or "" if the user is unknown."""
+        """Return the name of the user who made the current request, or "" if unknown."""
         return self._caller.user if self._permissions.is_enabled and not self.is_internal else ""
 
     def _header(self) -> ResponseHeader:
@@ -370,7 +373,7 @@ class BatchExecution:
         check_range(request)
         writer = self._writer
         writer.view.resolve_revision(request.revision)
-        # Only this member checks the budget. That is safe because a range request changes nothing.
+        # The budget is checked only on this member, which is safe because range requests do not modify any state.
         if (meter := self._meter()) is not None:
             check_cost(writer.view, (request,), meter, writer.slicer)
         response = range_response(writer.view, request, self._header(), writer.slicer, writer.room)
@@ -425,7 +428,7 @@ class BatchExecution:
         return encode(LeaseGrantResponse(self._header(), lease.id, lease.granted_ttl))
 
     def _grant(self, lease_id: LeaseID, ttl: int, key: bytes = b"") -> Lease:
-        """Grant a lease. A lease that is created for a key is removed with that key."""
+        """Grant a lease. If ``key`` is given, the lease is automatically removed along with that key."""
         owner = self._user()
         if owner in self._limits.leases:
             used = self._lessor.owned.get(owner, 0)
@@ -436,7 +439,7 @@ class BatchExecution:
         return lease
 
     def _ends_lease(self, key: bytes, owner: str) -> bool:
-        """Return whether moving ``key`` to another lease would remove one of the leases of ``owner``."""
+        """Return whether moving ``key`` to another lease would remove a lease that belongs to ``owner``."""
         before = self._writer.view.get(key) if key else None
         lease = None if before is None else self._lessor.leases.get(before.lease)
         if lease is None or lease.owner != owner or not lease.ends_with_keys:
@@ -455,8 +458,8 @@ class BatchExecution:
 
     def _lease_expire(self, proposal: Proposal) -> bytes:
         request = cast(LeaseExpireRequest, proposal)
-        # An old leader must not revoke a lease that a new leader may have renewed. While an alarm forbids
-        # revocation, the leases stay, and the leader proposes their expiry again.
+        # A former leader must not revoke a lease that the new leader may have renewed. If an alarm is blocking
+        # revocation, the leases are left in place and the leader will propose their expiry again.
         if request.term == self.term and not self._alarms.forbids_revoking:
             for lease_id in request.ids:
                 if lease_id in self._lessor.leases:
@@ -487,7 +490,7 @@ class BatchExecution:
         abilities = tables.Abilities(request.log_version, request.encryption_keys)
         before = self._abilities.get(member.id, abilities).log_version
         if min(before, request.log_version) < LOG_VERSION_FENCES or not self._abilities:
-            # Clear the fences. Earlier versions do not update that table, so it could be stale after an upgrade.
+            # Clear the fence table. Earlier versions do not update it, so it could be stale after an upgrade.
             self._fences.clear(self._transaction)
         self._abilities[member.id] = abilities
         tables.save_abilities(self._transaction, member.id, abilities)
@@ -558,33 +561,34 @@ class BatchExecution:
     def _auth_changed(
         self, request: AuthChange | LimitSetRequest, stored: WritableAuthTables, before: AuthState
     ) -> None:
-        """Put a change of users, roles or limits into effect, and record who made it."""
+        """Put a user, role or limit change into effect, and record who made it."""
         is_extended = type(request) in (ExtendedLimitSetRequest, BudgetLimitSetRequest)
         self._follow_users(stored, is_extended=is_extended)
         by = self._caller.user if before.is_enabled and not self.is_internal else ""
         self._output.auth_changes.append(AuthChanging(request, by))
 
     def _follow_users(self, stored: WritableAuthTables, *, is_extended: bool) -> None:
-        """Use the changed users, roles and limits from the next request on."""
+        """Reload users, roles and limits so that changes take effect starting with the next request."""
         tables.mark_schema(self._transaction)
         self._permissions.refresh(stored)
         self._limits.changed(stored, is_extended=is_extended)
         self._writer.usage = self._limits.usage
 
     def end_entry(self) -> None:
-        """After an entry, count some more of the keys that already existed when their limit was set."""
+        """After each entry, continue the incremental count of keys that existed before their limit was set."""
         if self._writer.usage is not None and self._writer.usage.is_counting:
             self._writer.usage.count_slice(self._writer.view, slicer=self._writer.slicer)
 
     def _revoke(self, lease_id: LeaseID) -> None:
         """Revoke a lease and delete its keys in one revision."""
-        # Remove the lease first, so that a keep-alive that is answered between two slices finds it gone.
+        # Remove the lease before deleting its keys, so that a keep-alive handled between slices sees that the lease is
+        # gone.
         self._forget(lease_id)
         self._writer.delete_keys_of_lease(lease_id)
         self._end()
 
     def _end_leases_without_keys(self) -> None:
-        """Remove the leases that were created for a key and have no keys left."""
+        """Remove any leases that were created for a specific key and no longer have keys attached."""
         for lease_id in self._writer.detached:
             self._writer.slicer.worked(1)
             lease = self._lessor.leases.get(lease_id)

@@ -1,7 +1,7 @@
-"""Defines the content of a format 2 checkpoint, and rebuilds a store from it.
+"""Defines the contents of a format 2 checkpoint, and rebuilds a store from such a checkpoint.
 
-A checkpoint holds the records and the unversioned tables. The index, the keys of leases and the counts are derived from
-the records when the checkpoint is loaded, so damage to those tables is never carried over.
+A checkpoint contains the revision records and the unversioned tables. The index, lease attachments and key counts are
+rebuilt from the records when the checkpoint is loaded, so corruption in those tables is never carried over.
 """
 
 from __future__ import annotations
@@ -28,22 +28,23 @@ from zetcd.core.mvcc.revision import ENTRY_FLAGS, HAS_LEASE, record_key_of
 from zetcd.core.mvcc.state import STATE_KEY, StoreState, load_state, pack_state
 from zetcd.errors import CorruptCheckpoint
 
-#: Tables that keep no history. They must all be read in one transaction to be consistent.
+#: Tables that have no history. They must all be read in the same transaction to get a consistent view.
 _UNVERSIONED: Final = (Table.META, Table.MEMBER, Table.ALARM, Table.AUTH, Table.LEASE)
-#: Rows of META that describe one member's file.
+#: META rows that are specific to one member's store file.
 _LOCAL_KEYS: Final = (ENCRYPTION_KEY, FORMER_KEYS_KEY, COUNTED_AT_KEY)
 _ROWS_PER_BLOCK: Final = 1_000
-#: Size limit of one transaction while loading, because LMDB holds the transaction in memory.
+#: Maximum transaction size when loading a checkpoint. The limit is needed because LMDB buffers each transaction in
+#: memory.
 _TRANSACTION_BYTES: Final = 64 * 1024 * 1024
-#: The extra size that is counted for each row, to allow for one index page.
+#: Per-row overhead added to the transaction size to account for one index page.
 _ROW_COST_BYTES: Final = 4_096
-#: Number of keys that one transaction scans to attach them to their leases.
+#: Number of keys scanned per transaction when attaching keys to their leases.
 _KEYS_PER_TRANSACTION: Final = 10_000
 _ROW: Final = struct.Struct(">BHI")
 
 
 def capture(transaction: ReadTransaction, state: StoreState, add: Callable[[Block], None]) -> None:
-    """Pass the unversioned tables to ``add`` block by block, with ``state`` as the store's state."""
+    """Pass the unversioned tables to ``add`` in blocks, substituting ``state`` for the saved store state."""
     for table in _UNVERSIONED:
         scan = transaction.table(table).scan(b"", None)
         while rows := list(islice(scan, _ROWS_PER_BLOCK)):
@@ -57,11 +58,11 @@ def capture(transaction: ReadTransaction, state: StoreState, add: Callable[[Bloc
 
 
 class ContentDigest:
-    """A SHA-256 over the table, key and CRC32C of each row. Data that differs between members is left out."""
+    """A SHA-256 digest of each row's table, key and CRC32C, excluding data that differs between members."""
 
     def __init__(self) -> None:
         self._hash = hashlib.sha256()
-        #: Size in bytes of all keys and values, uncompressed.
+        #: Total uncompressed size of all keys and values, in bytes.
         self.content_bytes = 0
 
     def add(self, block: Block) -> None:
@@ -80,10 +81,10 @@ class ContentDigest:
 
 
 def load(blocks: Iterator[Block], backend: Backend, key_id: int) -> None:
-    """Load a checkpoint into an empty store that has checksums and is encrypted with the key ``key_id``.
+    """Load a checkpoint into an empty store that has checksums enabled and is encrypted with key ``key_id``.
 
     Raises:
-        CorruptCheckpoint: a block belongs to a table that checkpoints do not hold.
+        CorruptCheckpoint: a block belongs to a table that should not appear in a checkpoint.
     """
     has_leases, is_done = False, False
     while not is_done:
@@ -108,14 +109,14 @@ def load(blocks: Iterator[Block], backend: Backend, key_id: int) -> None:
 
 
 def _add(transaction: WriteTransaction, number: int, rows: list[tuple[bytes, bytes]]) -> bool:
-    """Store the rows of a block, and return whether any of its records has a lease."""
+    """Write a block's rows to the store, and return whether any of its records has a lease."""
     if number in _UNVERSIONED:
         table = transaction.table(Table(number))
         for key, value in rows:
             table.put(key, value)
         return False
     if number != Table.REV:
-        raise CorruptCheckpoint(f"a block is of the unknown table {number}")
+        raise CorruptCheckpoint(f"a block refers to unknown table {number}")
     append, add = transaction.table(Table.REV).append, transaction.table(Table.INDEX).add
     flags = 0
     for record_key, record in rows:
@@ -127,12 +128,15 @@ def _add(transaction: WriteTransaction, number: int, rows: list[tuple[bytes, byt
 
 
 def _attach_keys(transaction: WriteTransaction, start: bytes) -> bytes | None:
-    """Attach the live keys from ``start`` on to their leases; return the next start, or None at the end."""
+    """Attach one batch of live keys to their leases, beginning at ``start``.
+
+    Return the key at which to resume, or None if there are no more keys.
+    """
     rev, lease_keys = transaction.table(Table.REV), transaction.table(Table.LEASE_KEYS)
     items = transaction.table(Table.INDEX).first_items(start, None, _KEYS_PER_TRANSACTION + 1)
     for place, entry in items[:_KEYS_PER_TRANSACTION]:
         if entry[ENTRY_FLAGS] & HAS_LEASE:
             record = rev.get(record_key_of(entry))
-            assert record is not None, "index entry without its record"
+            assert record is not None, "an index entry refers to a missing record"
             lease_keys.add(pack_lease(lease_of(record)), place)
     return items[-1][0] if len(items) > _KEYS_PER_TRANSACTION else None

@@ -1,4 +1,4 @@
-"""Stores the cluster version, and detects whether the previous release has run since a downgrade."""
+"""Stores the cluster version and detects rollbacks to the previous release after a downgrade."""
 
 from __future__ import annotations
 
@@ -10,13 +10,13 @@ from zetcd.messages.cluster import ClusterVersion, ClusterVersionRequest
 
 
 class StoredVersion:
-    """The cluster version that one store records."""
+    """The cluster version as recorded in a member's store."""
 
     def __init__(self, transaction: ReadTransaction, applied: Index) -> None:
-        """Load the version from a store that has applied the entries up to ``applied``."""
+        """Load the cluster version from a store whose last applied index is ``applied``."""
         version, followed = tables.load_cluster_version(transaction)
         self.current: ClusterVersion = version
-        #: Whether some member has run the previous release since the downgrade. This value can differ between members.
+        #: Whether any member has run the previous release since the downgrade. This value can differ between members.
         self.was_rolled_back: bool = version.is_downgrade and followed != applied
 
     def execute(
@@ -26,7 +26,7 @@ class StoredVersion:
         index: Index,
         term: Term,
     ) -> None:
-        """Execute the request of the entry at ``index``."""
+        """Apply the cluster version request from the log entry at ``index``."""
         if request.after is None or request.after == self.current.index:
             self.was_rolled_back = False
         self.current = after_request(self.current, request, index, term)
@@ -34,9 +34,9 @@ class StoredVersion:
         tables.mark_schema(transaction)
 
     def note_entry(self, log_version: int, index: Index, term: Term) -> bool:
-        """During a downgrade, record an entry that the target release cannot read.
+        """During a downgrade, record an entry if the target release cannot read it.
 
-        Return whether this is such an entry, which must be dropped from the log before the downgrade can finish.
+        Return whether the entry was recorded. If so, it must be dropped from the log before the downgrade can finish.
         """
         current = self.current
         if not current.is_downgrade or log_version <= current.log_version:
@@ -45,15 +45,15 @@ class StoredVersion:
         return True
 
     def note_published(self, log_version: int) -> None:
-        """Note the version with which a member has started."""
+        """Record a rollback if the log version that a member published at startup indicates one."""
         if self.current.is_downgrade and log_version <= self.current.log_version:
             self.was_rolled_back = True
 
     def save(self, transaction: WriteTransaction, applied: Index) -> None:
-        """Store the version.
+        """Save the cluster version to the store.
 
-        During a downgrade, this release stores the applied index with the version in every transaction. The previous
-        release does not, so an outdated index shows that it has run.
+        During a downgrade, this release saves the applied index along with the version in every transaction. The
+        previous release does not, so a stale index indicates that the previous release has run.
         """
         tables.save_cluster_version(
             transaction, self.current, 0 if self.was_rolled_back else applied

@@ -1,9 +1,10 @@
 """Computes a checksum of each entry's writes, as input for `zetcd.core.apply.running_digest`.
 
-This module wraps the tables while entries are executed, so a new kind of entry is counted without extra code.
-Background work, and the state that the applier stores at the end of a transaction, bypass it.
+This module wraps the tables while entries are being executed, so new entry types are included in the checksum
+automatically. Background work bypasses the wrapper, as does the state that the applier saves at the end of a
+transaction.
 
-All members must count exactly the same writes, or they would report each other as corrupt.
+All members must include exactly the same writes in the checksum, or they would report each other as corrupt.
 """
 
 from __future__ import annotations
@@ -21,25 +22,26 @@ from zetcd.core.mvcc.backend import ReadTable, Table, WriteTable, WriteTransacti
 
 _extend: Final = google_crc32c.extend
 
-#: Tables that are derived from the records in REV. The scrubber checks that they agree with it.
+#: Tables that are derived from the records in REV. The scrubber verifies that they are consistent with REV.
 _DERIVED_TABLES: Final = frozenset({Table.INDEX, Table.LEASE_KEYS, Table.COUNT})
-#: META rows that are specific to one member, or that depend on which releases it has run.
+#: META rows that are specific to a member or that depend on its upgrade history.
 _LOCAL_META: Final = (tables.IDENTITY_KEY, tables.LOG_VERSION_PREFIX, FENCE_PREFIX)
 #: Added to the table number when hashing a deletion, to distinguish it from a put of an empty value.
 _DELETED: Final = 256
 
 
 def counted_part(table: Table, key: bytes, value: bytes) -> bytes | None:
-    """Return the part of a row's value that is the same on all members, or None if the row does not count."""
+    """Return the part of a row's value that is identical on all members, or None if the row is not hashed."""
     if table is Table.LEASE:
         # After a migration from etcd, members may have different remaining TTLs for the same lease.
         return tables.without_remaining_ttl(value)
     if table is Table.MEMBER:
-        # Each founding member stores the others' URLs as they are spelled in its own configuration.
+        # Each initial member stores its peers' URLs as written in its own configuration, so the values can differ
+        # between members.
         return b""
     if table is Table.AUTH:
-        # Usage rows are left out. They are written per transaction rather than per entry, and in release 0.2.0 their
-        # counts depend on how far compaction has progressed.
+        # Exclude usage rows, because they are written once per transaction rather than per entry, and because in
+        # release 0.2.0 their values depend on compaction progress.
         return None if key.startswith(USE_PREFIXES) else value
     if table is Table.META and key.startswith(tables.REMOVED_PREFIX):
         return b""
@@ -47,7 +49,7 @@ def counted_part(table: Table, key: bytes, value: bytes) -> bytes | None:
 
 
 class Effects:
-    """The sum of the CRCs of rows, which does not depend on their order."""
+    """An order-independent checksum, computed as the sum of the rows' CRCs."""
 
     __slots__ = ("total",)
 
@@ -55,7 +57,7 @@ class Effects:
         self.total = 0
 
     def add(self, table: Table, key: bytes, value: bytes, *, is_deleted: bool = False) -> int:
-        """Add a written or deleted row to the sum, and return how many bytes of its value were hashed."""
+        """Add a written or deleted row to the checksum, and return the number of value bytes hashed."""
         part = value if table is Table.REV else counted_part(table, key, value)
         if part is None:
             return 0
@@ -65,7 +67,10 @@ class Effects:
 
 
 class CountedTransaction:
-    """A write transaction that adds its changes to `Effects`. The caller commits the underlying transaction."""
+    """Wraps a write transaction and records its changes in `Effects`.
+
+    The caller is responsible for committing the underlying transaction.
+    """
 
     __slots__ = ("_effects", "_transaction")
 
@@ -90,7 +95,7 @@ class CountedTransaction:
 
 
 class CountedTable:
-    """A table of a `CountedTransaction`; implements `WriteTable`."""
+    """Wraps a table in a `CountedTransaction` and records its changes. Implements `WriteTable`."""
 
     __slots__ = ("_effects", "_stored", "_table")
 
@@ -101,7 +106,8 @@ class CountedTable:
 
     def put(self, key: bytes, value: bytes) -> None:
         table = self._table
-        # Ignore a write that changes only a lease's remaining TTL, because not every member may make it.
+        # Exclude writes that only change a lease's remaining TTL from the checksum, because some members might not
+        # perform them.
         before = self._stored.get(key) if table is Table.LEASE else None
         if before is None or counted_part(table, key, before) != counted_part(table, key, value):
             self._effects.add(table, key, value)

@@ -1,4 +1,4 @@
-"""Decrypts the entries of logs and archives for the applier."""
+"""Decrypts log and archive entries for the applier."""
 
 from __future__ import annotations
 
@@ -14,8 +14,8 @@ def decrypted(entries: Sequence[LogEntry], keys: EncryptionKeys | None) -> Seque
     """Return the decrypted entries. ``keys`` is None if there are no encryption keys.
 
     Raises:
-        MissingEncryptionKey: an entry needs a key that is not there.
-        DamagedCiphertext: an entry was altered.
+        MissingEncryptionKey: an entry was encrypted with a key that is not available.
+        DamagedCiphertext: an entry's ciphertext has been altered.
     """
     if not any(entry.data[:1] == MARK for entry in entries):
         return entries

@@ -1,14 +1,15 @@
-"""The replicated table of fences, which identifies the writes of native clients that must have no effect.
+"""Implements the replicated fence table, which identifies native client writes that must not be applied.
 
-If a session supports fencing, each of its writes carries a *write id* in the log. The id consists of the session, an
+If a session supports fencing, each of its writes is logged with a *write id*. This id consists of the session, a log
 index that was committed before the client sent the write, and the request id. A fence consists of a session and a
 request id.
 
-The table is bounded. When the oldest fences are dropped, the *floor* rises to the index of their entry, and every write
-whose write id has a lower index is refused. This covers all writes that the dropped fences could apply to, because
-those were sent before that entry.
+The fence table has a size limit. When the oldest fences are evicted, the *floor* is raised to the index of the log
+entry that created them, and any write whose write id has a lower index is rejected. This covers every write that the
+evicted fences could have blocked, because all such writes were sent before that entry.
 
-Invariant: once a fence is executed, no write of its session with a request id up to the fence's is executed.
+Invariant: once a fence has been applied, a write from that session is never executed if its request id is less than or
+equal to the fence's request id.
 """
 
 from __future__ import annotations
@@ -20,17 +21,18 @@ from zetcd.common.scalars import Index, RequestID
 from zetcd.core.mvcc.backend import ReadTransaction, Table, WriteTransaction
 from zetcd.messages.fence import WRITE_ID, Fence
 
-#: Maximum number of sessions in the table. It must be the same on all members.
+#: Maximum number of sessions in the fence table. This value must be the same on all members.
 SESSIONS_MAX: Final = 16_384
-#: Prefix of the META keys for fences. There is one row for the floor and one for each session, named by sixteen hex
-#: digits. A session's row holds its highest fenced request id and the index of its last fence.
+#: Key prefix for fence rows in the META table. There is one row for the floor and one row per session, keyed by the
+#: session id as 16 hex digits. Each session row contains the highest fenced request id and the log index of the latest
+#: fence.
 FENCE_PREFIX: Final = b"fence/"
 _FLOOR_KEY: Final = b"fence/floor"
 _STOP: Final = b"fence0"
 
-#: The write is refused because its client has fenced it.
+#: The write is rejected because its client has fenced it.
 FENCED: Final = 1
-#: The write is refused because it is older than the floor, so a dropped fence may have covered it.
+#: The write is rejected because its index is below the fence table's floor, so an evicted fence may have applied to it.
 BELOW_FLOOR: Final = 2
 
 
@@ -42,7 +44,7 @@ def delete_fences(transaction: WriteTransaction) -> None:
 
 
 class Fences:
-    """The table of fences, as the store holds it."""
+    """An in-memory mirror of the store's fence table."""
 
     def __init__(self, transaction: ReadTransaction, sessions_max: int = SESSIONS_MAX) -> None:
         self._sessions_max = sessions_max
@@ -54,13 +56,14 @@ class Fences:
             else:
                 last_id, index = packed.split()
                 stored.append((int(index), int(key[len(FENCE_PREFIX) :], 16), int(last_id)))
-        #: Maps each session to its highest fenced request id and the index of its last fence, oldest fence first.
+        #: Maps each session to its highest fenced request id and the log index of its latest fence. Ordered from least
+        #: to most recently fenced.
         self.sessions: OrderedDict[int, tuple[RequestID, Index]] = OrderedDict()
         for row in sorted(stored):
             self.sessions[row[1]] = (row[2], row[0])
 
     def refusals(self, write_ids: bytes) -> dict[int, int]:
-        """Return the reason for refusing each fenced write, by the write's position."""
+        """Return a mapping from each fenced write's position in the batch to the reason for rejecting it."""
         refused: dict[int, int] = {}
         if not self.sessions and not self.floor:
             return refused
@@ -81,7 +84,7 @@ class Fences:
             self._forget_oldest(transaction)
 
     def _forget_oldest(self, transaction: WriteTransaction) -> None:
-        # Drop all fences of the oldest entry together, because the store does not keep their order.
+        # Evict all fences from the oldest log entry at once, because the store does not preserve their relative order.
         meta = transaction.table(Table.META)
         self.floor = self._oldest_index()
         meta.put(_FLOOR_KEY, b"%d" % self.floor)

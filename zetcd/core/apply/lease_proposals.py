@@ -11,26 +11,26 @@ from zetcd.messages.lease import LeaseCheckpointRequest, LeaseExpireRequest
 
 @dataclass(frozen=True, slots=True)
 class LeaseProposalLimits:
-    """Bounds that keep leases from starving writes."""
+    """Limits that prevent lease revocations and checkpoints from starving other writes."""
 
     #: Maximum number of leases revoked per call. At two calls per second, this matches etcd's 1000 per second.
     expire_max: int = 500
     #: Maximum number of leases in one proposal. Each revocation gets its own revision.
     expire_batch: int = 100
-    #: Maximum number of leases checkpointed by one call. They all go into one proposal.
+    #: Maximum number of leases checkpointed per call. All of them are included in a single proposal.
     checkpoint_max: int = 1000
 
 
 def lease_proposals(
     lessor: Lessor, *, term: Term, now: float, limits: LeaseProposalLimits
 ) -> tuple[LeaseExpireRequest | LeaseCheckpointRequest, ...]:
-    """Return the requests to propose now. Each must go into a separate batch.
+    """Return the requests that are due to be proposed. Each must be sent in a separate batch.
 
     Args:
-        lessor: Nothing is due unless it is primary.
-        term: The term in which this member leads.
+        lessor: This member's lessor. No requests are returned unless it is the primary.
+        term: The term in which this member is the leader.
         now: Monotonic time in seconds.
-        limits: The limits on one call.
+        limits: The per-call limits.
     """
     if not lessor.is_primary:
         return ()

@@ -1,22 +1,25 @@
-"""Answers keep-alive and time-to-live requests, which only the leader's lessor may answer.
+"""Handles keep-alive and time-to-live requests, which can only be served by the leader's lessor.
 
-A `LeaderQuery` is a batch of these requests (its *questions*) from one gateway on any member. It waits here
+A `LeaderQuery` is a batch of these requests (called *questions*) from a gateway on any member. The response to a query
+is deferred:
 
-1. until the entries up to its read index are applied, so that revocations of former leaders count;
-2. until this member knows that it leads the query's term; another term is refused;
-3. if it renewed a lease whose remaining TTL had been checkpointed: until a checkpoint of 0 is
+1. until all entries up to its read index are applied, so that revocations by former leaders are visible;
+2. until this member knows that it is the leader for the query's term (other terms are rejected);
+3. if the query renewed a lease with a checkpointed TTL, until a checkpoint that resets it to 0 has been
 applied.
-   Otherwise the next leader would count from the old checkpoint and end the lease earlier than
-   the answer promised. If that takes long, as when disks stall, only those renewals are left open.
+   Without this reset, the next leader would resume from the old checkpoint and expire the lease earlier than the
+   response promised. If the reset is slow, for example because disks have stalled, only the affected renewals are left
+   unanswered.
 
-Nothing else is applied during a long entry, so conditions 1 and 3 then require only that the entries are committed. A
-question is answered if the pending entries (`Backlog`) cannot invalidate the answer. The other questions are left
-unanswered, and the gateway repeats them. Their leases are renewed anyway, so that they do not expire in the meantime.
+No other entries can be applied while a long-running entry is executing, so during that time conditions 1 and 3 only
+require the entries to be committed. A response is sent if the pending entries (see `Backlog`) cannot invalidate it. The
+remaining requests are left unanswered, and the gateway retries them. Their leases are still renewed so that they do not
+expire in the meantime.
 
-While authentication is on, each question is authorized with the keys that its lease has in the leader's store at that
-moment. A keep-alive costs the same however many keys its lease has.
+When authentication is enabled, each request is authorized against the keys currently attached to its lease in the
+leader's store. The cost of a keep-alive does not depend on the number of attached keys.
 
-This module has no timers: every call of `ready` checks everything again.
+This module does not use timers. Instead, each call to `ready` rechecks all pending queries.
 """
 
 from __future__ import annotations
@@ -58,13 +61,13 @@ from zetcd.messages.lease import (
 )
 from zetcd.messages.node import LeaderAnswer, LeaderInfo, LeaderQuery, Role
 
-#: Maximum number of queries that may wait at once.
+#: Maximum number of pending queries.
 QUERIES_MAX: Final = 4096
-#: Size limit of the keys listed in one answer, which must fit into a frame between members.
+#: Maximum total size of the keys listed in one response. The response must fit in a single peer frame.
 KEYS_BYTES_MAX: Final = 12 * 1024 * 1024
-#: How long a query's answers are held back while some of its renewals wait for their checkpoints.
+#: Maximum time to delay a query's response while some of its renewals are waiting for their checkpoints to be applied.
 SETTLE_SECONDS: Final = 0.1
-#: Bytes charged for each listed key in addition to its length.
+#: Per-key overhead, in bytes, added to the length of each key listed in a response.
 _KEY_OVERHEAD_BYTES: Final = 2
 
 _Question = LeaseKeepAliveRequest | LeaseTimeToLiveRequest
@@ -72,7 +75,7 @@ _QUESTIONS: Final = decoder_of(tuple[_Question, ...])
 
 
 class LeaseQueriesReady(NamedTuple):
-    """The work that the actor must do after a turn."""
+    """The work that the actor must carry out at the end of an event loop iteration."""
 
     answers: tuple[LeaderAnswer, ...]
     #: Checkpoints to propose in a `LeaseCheckpointRequest` with the current term.
@@ -81,27 +84,27 @@ class LeaseQueriesReady(NamedTuple):
 
 @dataclass(slots=True)
 class _Unsettled:
-    """An answer that is held back until the checkpoints of its leases are cleared."""
+    """A response that is deferred until the checkpoints for its leases have been cleared."""
 
     query: LeaderQuery
     bodies: list[bytes]
-    #: The leases that need a checkpoint, by the position of their question.
+    #: The leases that need a checkpoint, keyed by the request's position in the query.
     leases: dict[int, LeaseID]
     since: float
 
 
 class LeaseQueries:
-    """The lease queries that are waiting for an answer from this member.
+    """Tracks the lease queries that are waiting for a response from this member.
 
     Invariants:
-        - Every query is answered once, in bounded memory.
-        - An answer is sent only if this member computed it as the leader of the query's term.
+        - Every query receives exactly one response, and memory usage is bounded.
+        - A response is sent only if this member computed it while it was the leader for the query's term.
     """
 
     def __init__(
         self, applier: Applier, backend: Backend, keys_bytes_max: int = KEYS_BYTES_MAX
     ) -> None:
-        """Answer from the lessor and the tables of ``applier``."""
+        """Prepare to serve queries using the lessor and tables that belong to ``applier``."""
         self._applier = applier
         self._backend = backend
         self._waiting: list[LeaderQuery] = []
@@ -109,9 +112,9 @@ class LeaseQueries:
         self._seen = 0
         self._unsettled: list[_Unsettled] = []
         self._keys_bytes_max = keys_bytes_max
-        #: Bytes of keys that still fit into the current answer.
+        #: Space remaining for keys in the current response, in bytes.
         self._keys_room = 0
-        #: Bytes of keys that all answers of the current turn have listed.
+        #: Total size, in bytes, of the keys listed in all responses during the current event loop iteration.
         self._keys_listed = 0
         self._answers: list[LeaderAnswer] = []
 
@@ -119,7 +122,7 @@ class LeaseQueries:
         return len(self._waiting) + len(self._unsettled)
 
     def step(self, query: LeaderQuery) -> None:
-        """Accept a query."""
+        """Enqueue a query, or reject it if too many are already pending."""
         if len(self) >= QUERIES_MAX:
             self._refuse(query, RequestTooManyRequests())
         else:
@@ -127,18 +130,18 @@ class LeaseQueries:
 
     @property
     def has_more(self) -> bool:
-        """Whether the last `ready` has left queries for the next turn."""
+        """Whether the most recent call to `ready` deferred any queries to the next event loop iteration."""
         return self._keys_listed >= self._keys_bytes_max and bool(self._waiting)
 
     def ready(
         self, leader: LeaderInfo, now: float, backlog: Backlog | None = None
     ) -> LeaseQueriesReady:
-        """Answer the queries that no longer have to wait.
+        """Respond to all queries that are no longer blocked.
 
         Args:
-            leader: The last reported leader; the lessor has been promoted or demoted accordingly.
+            leader: The most recently reported leader. The lessor must already have been promoted or demoted to match.
             now: Monotonic time in seconds.
-            backlog: The pending entries, if the applier pauses within a transaction.
+            backlog: The pending entries, if the applier is paused in the middle of a transaction.
         """
         checkpoints: dict[LeaseID, LeaseCheckpoint] = {}
         waiting, self._waiting = self._waiting, []
@@ -164,7 +167,7 @@ class LeaseQueries:
         checkpoints: dict[LeaseID, LeaseCheckpoint],
         backlog: Backlog | None,
     ) -> None:
-        """Answer a query, refuse it, or leave it waiting."""
+        """Respond to a query, reject it, or leave it pending."""
         refusal = _refusal(query.term, leader)
         if refusal is not None:
             self._refuse(query, refusal)
@@ -177,7 +180,7 @@ class LeaseQueries:
         try:
             questions = _QUESTIONS.decode(query.body)
         except DECODE_ERRORS:
-            self._refuse(query, BadFrame("question about leases"))
+            self._refuse(query, BadFrame("cannot decode the lease query"))
             return
         self._keys_room = self._keys_bytes_max
         header = ResponseHeader(self._revision, leader.term)
@@ -191,9 +194,9 @@ class LeaseQueries:
         self._unsettled.append(_Unsettled(query, answers, unsettled, now))
 
     def _settle(self, item: _Unsettled, leader: LeaderInfo, now: float) -> None:
-        """Send an answer once its checkpoints are applied.
+        """Send a deferred response once its lease checkpoints have been applied.
 
-        If that takes too long, leave out the unfinished renewals.
+        If the checkpoints take too long, send the response without the renewals that are still pending.
         """
         refusal = _refusal(item.query.term, leader)
         if refusal is not None:
@@ -209,17 +212,18 @@ class LeaseQueries:
         self._answer(item.query, item.bodies)
 
     def _answer(self, query: LeaderQuery, bodies: list[bytes]) -> None:
-        """Answer a query. The gateway repeats each question whose answer is `NIL`."""
-        # Set an error too, so that a gateway that does not support partial answers repeats the whole query.
+        """Respond to a query. The gateway retries any request whose result is `NIL`."""
+        # Also set an error, so that gateways that do not support partial responses retry the whole query.
         number = RequestTooManyRequests.number if NIL in bodies else 0
         body = encode([msgspec.Raw(each) for each in bodies])
         self._answers.append(LeaderAnswer(query.origin, query.request_id, body, number))
 
     @property
     def _is_stopped(self) -> bool:
-        """Whether this leader has suspended leases.
+        """Whether lease processing is suspended on this leader.
 
-        The role is checked too, because the lessor is updated only after the transaction.
+        The cluster's role is checked in addition to the lessor, because the lessor is not updated until the transaction
+        has finished.
         """
         return self._applier.role.is_restricted or not self._applier.lessor.is_primary
 
@@ -237,9 +241,9 @@ class LeaseQueries:
         *,
         backlog: Backlog,
     ) -> None:
-        """Answer the questions that ``backlog`` cannot affect, and leave the others unanswered."""
+        """Respond to the requests that ``backlog`` cannot affect, and leave the rest unanswered."""
         transaction = self._applier.transaction
-        assert transaction is not None, "a pause is within a transaction"
+        assert transaction is not None, "a transaction must be open while the applier is paused"
         bodies: list[bytes] = []
         for position, question in enumerate(questions):
             if _lists_keys(question):
@@ -269,25 +273,26 @@ class LeaseQueries:
         checkpoints: dict[LeaseID, LeaseCheckpoint],
         backlog: Backlog,
     ) -> bytes:
-        """Renew a lease, and return the encoded answer, or `NIL` if pending entries could invalidate it."""
+        """Renew a lease and return the encoded response, or `NIL` if pending entries could invalidate it."""
         lessor = self._applier.lessor
         ttl, lease = lessor.renew(lease_id, now).ttl, lessor.leases.get(lease_id)
         if not self._stays(lease_id, backlog):
             return NIL
         if lease is not None and ttl:
-            # Report at most the checkpointed TTL, because a new leader that runs 0.2.0 would use that value.
+            # Cap the reported TTL at the checkpointed value, because a new leader running 0.2.0 would use that value.
             ttl = least_ttl(lease.assured_ttl, backlog.checkpoints.get(lease_id, 0))
             if ttl < lease.granted_ttl and lease_id not in backlog.cleared:
-                # Some clients assume the granted TTL, so the checkpoint must be cleared before the answer.
+                # Some clients assume that a renewal restores the full granted TTL, so the checkpoint must be cleared
+                # before responding.
                 checkpoints[lease_id] = LeaseCheckpoint(lease_id, 0)
                 return NIL
         elif lease is not None and lease_id in backlog.checkpoints:
-            # A former leader's checkpoint may still give the lease more time.
+            # A pending checkpoint from a former leader could still extend the lease.
             return NIL
         return encode(LeaseKeepAliveResponse(header, lease_id, ttl))
 
     def _stays(self, lease_id: LeaseID, backlog: Backlog) -> bool:
-        """Return whether ``backlog`` neither grants nor revokes the lease."""
+        """Return whether no pending entry in ``backlog`` grants or revokes the lease."""
         lease, transaction = self._applier.lessor.leases.get(lease_id), self._applier.transaction
         if backlog.is_unreadable or transaction is None:
             return False
@@ -301,12 +306,12 @@ class LeaseQueries:
         return not all(map(backlog.may_change, keys))
 
     def _renew_only(self, query: LeaderQuery, now: float) -> None:
-        """Renew a query's leases during a pause, without answering it.
+        """Renew a query's leases while the applier is paused, without sending a response.
 
-        The query is still waiting for entries from the raft actor.
+        No response is possible yet because the query is still waiting for entries from the raft actor.
         """
         transaction = self._applier.transaction
-        assert transaction is not None, "a pause is within a transaction"
+        assert transaction is not None, "a transaction must be open while the applier is paused"
         try:
             questions = _QUESTIONS.decode(query.body)
         except DECODE_ERRORS:
@@ -325,7 +330,7 @@ class LeaseQueries:
         header: ResponseHeader,
         now: float,
     ) -> dict[int, bytes]:
-        """Return the encoded answers that need the store, by position: refusals, and lists of keys."""
+        """Return the encoded responses that require store access (rejections and key lists), keyed by position."""
         permissions = self._applier.permissions
         is_plain = not permissions.is_enabled and not self._is_stopped
         if is_plain and not any(_lists_keys(each) for each in questions):
@@ -357,10 +362,10 @@ class LeaseQueries:
     def _authorize(
         self, transaction: ReadTransaction | WriteTransaction, caller: Caller, question: _Question
     ) -> list[bytes]:
-        """Authorize a question, and return the keys that its answer lists."""
+        """Authorize a request and return the keys to include in its response."""
         permissions, role = self._applier.permissions, self._applier.role
         is_renewal = isinstance(question, LeaseKeepAliveRequest)
-        # A primary that is held for a cutover still reports TTLs, because its standby needs them.
+        # A primary cluster that is on hold for a cutover still reports TTLs, because its standby needs them.
         if self._is_stopped and (is_renewal or role.record.is_standby):
             raise role.refusal()
         if not _lists_keys(question):
@@ -368,7 +373,7 @@ class LeaseQueries:
                 caller, question, partial(self._deciding_keys, transaction, caller)
             )
             return []
-        # Authorize without the keys first, so that an unknown caller cannot make the member list them.
+        # Authorize the caller before loading the keys, so that an unknown caller cannot trigger a key scan.
         permissions.authorize(caller, question, lambda _: ())
         keys = self._attached_keys(transaction, question.id)
         permissions.authorize(caller, question, lambda _: keys)
@@ -377,7 +382,7 @@ class LeaseQueries:
     def _answer_all(
         self, questions: tuple[_Question, ...], prepared: dict[int, bytes], term: Term, now: float
     ) -> tuple[list[bytes], dict[int, LeaseID]]:
-        """Return the encoded answers, and the leases whose checkpoints must be cleared first."""
+        """Return the encoded responses and the leases whose checkpoints must be cleared before responding."""
         lessor = self._applier.lessor
         header = ResponseHeader(self._revision, term)
         bodies: list[bytes] = []
@@ -398,7 +403,7 @@ class LeaseQueries:
     def _time_to_live(
         self, lease: LeaseID, header: ResponseHeader, now: float, keys: list[bytes]
     ) -> LeaseTimeToLiveResponse:
-        """Answer one time-to-live request."""
+        """Build the response to a time-to-live request."""
         left = self._applier.lessor.time_to_live(lease, now)
         listed = () if left.ttl < 0 else tuple(keys)
         return LeaseTimeToLiveResponse(header, lease, left.ttl, left.granted_ttl, listed)
@@ -406,7 +411,7 @@ class LeaseQueries:
     def _deciding_keys(
         self, transaction: ReadTransaction | WriteTransaction, caller: Caller, lease: LeaseID
     ) -> list[bytes]:
-        """Return a subset of a lease's keys that is enough to check write permission for all of them."""
+        """Return a subset of a lease's keys that is sufficient to verify write permission for all of them."""
         if lease not in self._applier.lessor.leases:
             return []
         ranges = self._applier.permissions.grants_of(caller).writable()
@@ -415,10 +420,10 @@ class LeaseQueries:
     def _attached_keys(
         self, transaction: ReadTransaction | WriteTransaction, lease: LeaseID
     ) -> list[bytes]:
-        """Return the sorted keys of a lease. The result is empty if the lease does not exist.
+        """Return the keys attached to a lease in sorted order, or an empty list if the lease does not exist.
 
         Raises:
-            LimitReached: the keys do not fit into the answer.
+            LimitReached: the keys do not fit in the response.
         """
         keys: list[bytes] = []
         if lease not in self._applier.lessor.leases:
@@ -430,14 +435,15 @@ class LeaseQueries:
             self._keys_room -= size
             if self._keys_room < 0:
                 raise LimitReached(
-                    f"the keys of the leases asked for have at least {self._keys_bytes_max - self._keys_room} "
-                    f"bytes, and the limit is {self._keys_bytes_max}; ask without the keys"
+                    "the keys attached to the requested leases total at least "
+                    f"{self._keys_bytes_max - self._keys_room} bytes, which exceeds the limit of "
+                    f"{self._keys_bytes_max}; retry without requesting the keys"
                 )
             keys += some
         return keys
 
     def _refuse(self, query: LeaderQuery, error: ZetcdError) -> None:
-        """Answer a whole query with an error."""
+        """Reject an entire query with an error."""
         self._answers.append(LeaderAnswer(query.origin, query.request_id, b"", error.number))
 
 
@@ -446,7 +452,7 @@ def _lists_keys(question: _Question) -> bool:
 
 
 def _refusal(term: Term, leader: LeaderInfo) -> ZetcdError | None:
-    """Return why a query of ``term`` cannot be answered here any more, or None."""
+    """Return an error if this member can no longer serve a query from ``term``, or None otherwise."""
     if term < leader.term:
         return LeaderChanged()
     if term == leader.term and leader.role is not Role.LEADER:

@@ -1,7 +1,7 @@
-"""The limits that the applier enforces: keys and bytes per prefix or user, and leases per user.
+"""Limits enforced by the applier: keys and bytes per prefix or user, and leases per user.
 
-Usage is derived from the log alone, so every member refuses the same requests. It is stored in the transaction that
-changes it. The gateways enforce the limits on request rates and on watches.
+Usage is derived only from the log, so every member rejects the same requests. Usage counts are saved in the same
+transaction as the writes that change them. Request rate limits and watch limits are enforced by the gateways.
 """
 
 from __future__ import annotations
@@ -17,7 +17,7 @@ _SpansByRoles = dict[tuple[str, ...], list[Span]]
 
 
 class Limits:
-    """The limits that the applier enforces for one store.
+    """Tracks and enforces the usage limits for a store.
 
     Invariant: between transactions, ``usage`` and ``leases`` match the tables.
     """
@@ -25,7 +25,7 @@ class Limits:
     __slots__ = ("leases", "usage")
 
     def __init__(self, tables: AuthTables) -> None:
-        #: The maximum number of leases, by user name.
+        #: The maximum number of leases for each user, keyed by user name.
         self.leases: dict[str, int] = {}
         #: The usage counts, or None if there is no limit on keys or bytes.
         self.usage: Usage | None = None
@@ -44,9 +44,10 @@ class Limits:
         self._take(tables, stored, is_extended=False)
 
     def changed(self, tables: WritableAuthTables, *, is_extended: bool = False) -> None:
-        """Reload changed limits, users and roles. Only new or changed ranges are counted again.
+        """Reload the limits, users and roles after a change. Usage is recounted only for new or changed ranges.
 
-        If ``is_extended`` is set, the entry has log version 2, so no member of an earlier release executes it.
+        ``is_extended`` indicates that the log entry has log version 2, so it is never executed by a member running an
+        earlier release.
         """
         known = {} if self.usage is None else {use.holder: use for use in self.usage.uses}
         self._take(tables, dict(known), is_extended=is_extended)
@@ -74,32 +75,35 @@ class Limits:
         self.usage = Usage(uses) if uses else None
 
     def save(self, tables: WritableAuthTables) -> None:
-        """Store the usage counts that have changed."""
+        """Save any usage counts that have changed."""
         if self.usage is not None:
             for holder, use in self.usage.changed_uses.items():
                 tables.save_use(holder, _stored(use))
             self.usage.changed_uses.clear()
 
     def check_leases(self, owner: str, used: int) -> None:
-        """Check that a user who has ``used`` leases may have another.
+        """Check that a user who already has ``used`` leases is allowed to create another.
 
         Raises:
-            LimitReached: the user may not have more.
+            LimitReached: the user has reached the lease limit.
         """
         allowed = self.leases.get(owner, 0)
         if 0 < allowed <= used:
             raise LimitReached(
-                f"{used} of {allowed} leases of user {owner} are in use; revoke some first"
+                f"user {owner} is using {used} of {allowed} leases; revoke some first"
             )
 
     def stored(self) -> dict[Holder, StoredUse]:
-        """Return the usage counts in the form in which they are stored."""
+        """Return the usage counts in their storage format."""
         uses = [] if self.usage is None else self.usage.uses
         return {use.holder: _stored(use) for use in uses}
 
 
 def _spans(tables: AuthTables, holder: Holder, by_roles: _SpansByRoles) -> list[Span]:
-    """Return the spans of a limit; users with the same roles share them through ``by_roles``."""
+    """Return the key spans that a limit applies to.
+
+    ``by_roles`` caches the result, so that users with the same roles share their spans.
+    """
     name, prefix = holder
     if not name:
         return [prefix_span(prefix)]
@@ -111,6 +115,7 @@ def _spans(tables: AuthTables, holder: Holder, by_roles: _SpansByRoles) -> list[
 
 
 def _stored(use: Use) -> StoredUse:
-    # Only an unfinished count for a prefix needs ``skips_compacted``. A user's keys are always counted one way.
+    # ``skips_compacted`` matters only while a prefix's keys are still being counted. It has no effect on how a user's
+    # keys are counted.
     needs_rule = use.place is not None and not use.holder[0]
     return StoredUse(use.keys, use.stored_bytes, use.place, needs_rule and use.skips_compacted)

@@ -1,8 +1,8 @@
 """Computes the effect of a membership change on the member table.
 
-Raft's own rule (`zetcd.core.raft.membership.next_conf_state`) decides who votes afterwards, but knows only ids. The
-table follows that rule: a change that raft ignores has no effect here either. `zetcd.core.membership` decides which
-changes may be proposed.
+Raft (`zetcd.core.raft.membership.next_conf_state`) determines the set of voters after a change, but it deals only with
+member ids. The member table follows Raft's decision, so a change that Raft ignores has no effect here either.
+`zetcd.core.membership` decides which changes may be proposed.
 """
 
 from __future__ import annotations
@@ -23,14 +23,14 @@ _MEMBER_DECODER: Final = decoder_of(Member)
 def changed_member(
     members: Mapping[NodeID, Member], change: ConfChange, after: ConfState
 ) -> Member | None:
-    """Return the member's row after the change; None if it has none.
+    """Return the member's row after the change, or None if the member is not in the resulting table.
 
-    Attributes that a member has published survive promotion and update of its peer URLs.
+    A member keeps its published attributes when it is promoted or its peer URLs are updated.
 
     Args:
-        members: The table before.
-        change: The change of one member.
-        after: The members after the change, as raft's rule says.
+        members: The member table before the change.
+        change: A membership change that affects a single member.
+        after: The membership after the change, as computed by Raft.
     """
     node_id = change.node_id
     if node_id not in after.voters and node_id not in after.learners:

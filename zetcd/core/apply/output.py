@@ -1,6 +1,7 @@
-"""The output that one call of the applier returns to its actor.
+"""The output that the applier returns to its actor from each call.
 
-These are plain classes, because every transaction creates them and dataclass constructors are not compiled.
+These are plain classes because they are instantiated for every transaction, and dataclass constructors are not
+compiled.
 """
 
 from __future__ import annotations
@@ -17,46 +18,47 @@ from zetcd.messages.raft import ConfChange
 
 
 class ResultsDue(NamedTuple):
-    """Results for a gateway of this node, to be sent after the commit."""
+    """Results to send to one of this node's gateways after the transaction commits."""
 
     origin: Origin
     results: ApplyResults
-    #: Send the results only after the history before this revision has been removed, or at once if it is 0.
+    #: The results are held back until the history before this revision has been removed. If 0, they are sent
+    #: immediately.
     compact_revision: Revision = 0
 
 
 class ChangeDue(NamedTuple):
-    """An answer to the caller that asked this node for a membership change, to be sent after the commit."""
+    """The response to a membership change requested on this node, sent after the transaction commits."""
 
     origin: Origin
     changed: MemberChanged
 
 
 class AuthChanging(NamedTuple):
-    """A change of users, roles, permissions or limits, or a switch of authentication on or off."""
+    """A change that modifies users, roles, permissions or limits, or enables or disables authentication."""
 
     request: AuthChange | LimitSetRequest
-    #: The user who made the change, or "" if authentication was off.
+    #: The user who made the change, or "" if authentication was disabled.
     by: str
 
 
 class ApplyCounts:
-    """Counters of the work done, for status and metrics."""
+    """Counters that track the applier's work, for status reports and metrics."""
 
     def __init__(self) -> None:
-        #: Number of entries that were executed.
+        #: Number of entries executed.
         self.entries = 0
-        #: Number of entries skipped because the store already held them.
+        #: Number of entries skipped because they had already been applied to the store.
         self.entries_skipped = 0
-        #: Number of requests of all batches.
+        #: Total number of requests across all batches.
         self.requests = 0
-        #: Number of requests answered with an error.
+        #: Number of requests that returned an error.
         self.errors = 0
         #: Number of requests of each type.
         self.kinds: dict[type[Message], int] = {}
         #: Number of failed requests of each type.
         self.failed_kinds: dict[type[Message], int] = {}
-        #: Number of changes to keys.
+        #: Number of key change events.
         self.events = 0
         #: Number of deleted keys.
         self.deletes = 0
@@ -70,32 +72,34 @@ class ApplyCounts:
         self.leases_expired = 0
         #: Number of fences executed.
         self.fences = 0
-        #: Number of writes that a fence blocked.
+        #: Number of writes blocked by a fence.
         self.fenced = 0
 
 
 class ApplyOutput:
-    """All results of one transaction. They are valid only after its commit."""
+    """All results of one transaction. They are not valid until the transaction commits."""
 
     def __init__(self) -> None:
         #: Results of the batches that originated on this node, in log order.
         self.results: list[ResultsDue] = []
-        #: Events for the watch actor, in revision order. It reads very large revisions from the store instead.
+        #: Events for the watch actor, in revision order. For very large revisions, the watch actor reads the events
+        #: from the store instead.
         self.revisions: list[RevisionEvents] = []
         #: Membership changes applied, in log order.
         self.conf_changes: list[ConfChange] = []
-        #: The applied membership changes that were requested on this node.
+        #: Responses for applied membership changes that were requested on this node.
         self.changes_due: list[ChangeDue] = []
         #: Whether the member table has changed (membership or attributes).
         self.has_new_members = False
-        #: Whether the record of the cluster's role has changed.
+        #: Whether the cluster's role record has changed.
         self.has_new_role = False
-        #: Whether a standby has received the users of its source.
+        #: Whether this standby has received users from its source cluster.
         self.has_replayed_users = False
         #: The attributes that members have published, in log order.
         self.publications: list[PublishRequest] = []
-        #: The changes of users, roles, permissions and limits, in log order.
+        #: Changes to users, roles, permissions and limits, in log order.
         self.auth_changes: list[AuthChanging] = []
-        #: Revisions whose compaction was scheduled. Call `Applier.compact_step` between batches until it is done.
+        #: The revisions at which a compaction was scheduled. Call `Applier.compact_step` between batches until
+        #: compaction finishes.
         self.compactions: list[Revision] = []
         self.counts = ApplyCounts()

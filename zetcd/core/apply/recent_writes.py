@@ -1,6 +1,7 @@
-"""Remembers the ids of recent writes, so that the response to a fence can list the ones that were executed.
+"""Tracks recent write ids, so that a fence response can list which writes were executed.
 
-The ids are kept in memory and differ between members. They affect a fence's answer, but never the stored state.
+The ids are kept in memory and can differ between members. They affect the response to a fence request, but never the
+stored state.
 """
 
 from __future__ import annotations
@@ -15,37 +16,40 @@ from zetcd.messages.fence import WRITE_ID, WRITE_ID_BYTES, Fence
 CHUNK_BYTES: Final = 64 * 1024
 #: Maximum number of chunks. Together they hold about 170,000 write ids.
 CHUNKS_MAX: Final = 64
-#: Limit on the search work for the fences of one entry, measured in write ids visited.
+#: Maximum number of write ids to visit when processing the fences in a single log entry.
 _ENTRY_WORK_MAX: Final = 16_384
-#: The cost of searching one chunk, in the same unit.
+#: The fixed cost of searching one chunk, expressed as an equivalent number of write ids visited.
 _CHUNK_WORK: Final = 64
 
 
 class RecentWrites:
-    """The ids of executed writes, in chunks."""
+    """The ids of recently executed writes, stored in chunks."""
 
     def __init__(self, revision: Revision, *, is_first: bool) -> None:
-        """Begin at ``revision``. ``is_first`` means that nothing was ever executed before."""
+        """Start tracking writes at ``revision``.
+
+        ``is_first`` indicates that nothing has been executed on this store before.
+        """
         self._current = bytearray()
-        #: The chunks, oldest first, each with the revision at which it began. A search stops at the first chunk that
-        #: began before the write was sent.
+        #: The chunks, oldest first, each paired with its starting revision. A search runs backward and stops at the
+        #: first chunk that was started before the write was sent.
         self._chunks: deque[tuple[Revision, bytearray]] = deque(maxlen=CHUNKS_MAX)
         self._chunks.append((-1 if is_first else revision, self._current))
         self._work_left = _ENTRY_WORK_MAX
 
     def add(self, write_ids: bytes, revision: Revision) -> None:
-        """Record the ids of writes that were just executed. ``revision`` is the store's revision after them."""
+        """Record the ids of writes that were just executed. ``revision`` is the resulting store revision."""
         self._current += write_ids
         if len(self._current) >= CHUNK_BYTES:
             self._current = bytearray()
             self._chunks.append((revision, self._current))
 
     def begin_entry(self) -> None:
-        """Reset the work budget for the next entry."""
+        """Reset the search budget for the next log entry."""
         self._work_left = _ENTRY_WORK_MAX
 
     def executed(self, fence: Fence) -> tuple[RequestID, ...] | None:
-        """Return the sorted ids of the executed writes in the range of ``fence``, or None if they are unknown."""
+        """Return the sorted ids of the executed writes covered by ``fence``, or None if they are unknown."""
         if not fence.first_id or fence.revision <= self._chunks[0][0]:
             return None
         found: list[RequestID] = []
@@ -70,7 +74,10 @@ class RecentWrites:
 
 
 def without(write_ids: bytes, positions: list[int]) -> bytes:
-    """Return ``write_ids`` without those at ``positions``, which ascend."""
+    """Return ``write_ids`` with the ids at ``positions`` removed.
+
+    ``positions`` must be in ascending order.
+    """
     parts: list[bytes] = []
     start = 0
     for position in positions:

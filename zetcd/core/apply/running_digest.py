@@ -1,12 +1,16 @@
-"""The running digest, a checksum of the effects of all entries that is equal on all members at the same index.
+"""The running digest, a cumulative checksum of the effects of all applied entries.
 
-After each entry, the digest adds that entry's writes (`zetcd.core.apply.effects`) and the revision, so it does not
-depend on how entries are grouped into transactions. It is stored in META, and included in checkpoints.
+At any given index, the digest is the same on all members.
 
-The digest begins at the entry that raises the cluster version to one that supports digests, and again when the CORRUPT
-alarm is cleared. The store's earlier content is added in *steps*: that entry, and each internal batch without requests,
-reads the next few live keys, leases or users. A step is an entry like any other, so all members read the same rows at
-one index, whatever is written or compacted meanwhile.
+After each entry, the digest is updated with that entry's writes (`zetcd.core.apply.effects`) and the current revision,
+so it does not depend on how entries are grouped into transactions. The digest is stored in the META table and included
+in checkpoints.
+
+The digest starts at the entry that raises the cluster version to one that supports digests, and restarts when the
+CORRUPT alarm is cleared. Data that is already in the store is added in *steps*, each of which reads the next few live
+keys, leases or users. A step runs at the starting entry and at every internal batch that contains no requests. Because
+steps are ordinary log entries, all members read the same rows at the same index, regardless of any writes or
+compactions in between.
 
     index    10: version    11: put c    12: step    13: put a    14: step
     digest   a, b           + put c      + d, e      + put a      + f: complete
@@ -30,58 +34,60 @@ from zetcd.core.mvcc.state import StoreState
 from zetcd.messages.digest import DigestQuery
 from zetcd.messages.node import HashAnswer, HashProgress
 
-#: Maximum number of rows in a step, which should take a few milliseconds. This constant and the next three affect the
-#: digest, so they must be the same on all members.
+#: Maximum number of rows per step, chosen so that a step takes a few milliseconds. This constant and the next three
+#: affect the digest, so they must be the same on all members.
 STEP_ROWS: Final = 256
-#: Maximum number of bytes in a step.
+#: Maximum number of bytes per step.
 STEP_BYTES: Final = 1024 * 1024
-#: Steps skip keys written since the digest began. This many skipped keys count as one row, so that the scan advances
-#: faster than clients can add keys.
+#: Number of skipped keys that count as one row toward the per-step limit. Keys written after the digest started are
+#: skipped, and giving them less weight lets the scan advance faster than clients can add keys.
 _NEW_KEYS_PER_ROW: Final = 32
-#: The tables that steps read, in this order.
+#: The tables to add to the digest, in the order in which they are scanned.
 _TABLES: Final = (Table.MEMBER, Table.ALARM, Table.LEASE, Table.AUTH, Table.INDEX)
-#: Number of past digests kept in memory, which covers several seconds at the highest write rate.
+#: Number of past digests to keep in memory. This is enough for several seconds at the peak write rate.
 KEPT_DIGESTS: Final = 65_536
 
-#: The stored row: index, digest, start index, start revision and position in `_TABLES`, followed by the next key.
+#: Layout of the stored digest: index, digest value, start index, start revision and position in `_TABLES`, followed by
+#: the next key to scan.
 _ROW: Final = struct.Struct(">QIQQB")
 _ENTRY: Final = struct.Struct(">QQ")
 _TOTAL_MASK: Final = (1 << 61) - 1
 
 
 class StoredDigest(NamedTuple):
-    """The digest after the last entry that a store holds."""
+    """The state of the digest as of the last entry applied to the store."""
 
     applied: Index
     value: int
-    #: Index of the entry at which the digest began.
+    #: Index of the entry at which the digest started.
     begin_index: Index
-    #: The revision at which the digest began. Steps add only keys that were written at or before it.
+    #: The revision at which the digest started. Steps add only keys written at or before this revision.
     begin_revision: Revision
-    #: The position in `_TABLES` of the table that the next step reads.
+    #: The table that the next step will read, as an index into `_TABLES`.
     position: int
-    #: The key at which the next step starts.
+    #: The key from which the next step resumes scanning.
     place: bytes
 
     @property
     def is_complete(self) -> bool:
-        """Whether the digest also covers everything that the store held when the digest began."""
+        """Whether all of the store's preexisting data has been added to the digest."""
         return self.position >= len(_TABLES)
 
 
 def load_digest(transaction: ReadTransaction, applied: Index) -> StoredDigest | None:
-    """Return the digest of a store that holds the entries up to ``applied``, or None if it has none."""
+    """Return the stored digest as of index ``applied``, or None if there is none."""
     packed = transaction.table(Table.META).get(DIGEST_KEY)
     if packed is None:
         return None
     index, value, begin_index, begin_revision, position = _ROW.unpack_from(packed)
     stored = StoredDigest(index, value, begin_index, begin_revision, position, packed[_ROW.size :])
-    # If the index differs, a release without digests has applied entries since, and the digest is stale.
+    # A different index means that the digest is stale, because a release without digest support has applied entries
+    # since it was saved.
     return stored if index == applied else None
 
 
 class RunningDigest:
-    """The digest of one store, changes of the open transaction included."""
+    """A store's running digest, including the changes made by the open transaction."""
 
     def __init__(self, transaction: ReadTransaction, applied: Index) -> None:
         stored = load_digest(transaction, applied)
@@ -99,12 +105,12 @@ class RunningDigest:
         self._kept: deque[int] = deque([self._value] if self.is_running else [], KEPT_DIGESTS)
 
     def at(self, index: Index) -> int | None:
-        """Return the digest after an entry, or None if it is not known."""
+        """Return the digest as of the entry at ``index``, or None if it is unknown."""
         age = self._index - index
         return self._kept[-1 - age] if 0 <= age < len(self._kept) else None
 
     def answer(self, query: DigestQuery) -> HashAnswer:
-        """Answer the leader's request for a digest."""
+        """Respond to a digest query from the leader."""
         value = self.at(query.index)
         progress = HashProgress.COMPACTED if value is None else HashProgress.DONE
         if query.index > self._index:
@@ -112,7 +118,7 @@ class RunningDigest:
         return HashAnswer(query.to, query.sender, query.round_id, progress, value or 0)
 
     def begin(self, transaction: WriteTransaction, state: StoreState, slicer: Slicer) -> None:
-        """Reset the digest, and run its first step."""
+        """Reset the digest and run its first step."""
         self.is_running = True
         self.effects.total = self._value = self._position = 0
         self._begin_index = self._index + 1
@@ -120,13 +126,13 @@ class RunningDigest:
         self.step(transaction, slicer)
 
     def end(self, transaction: WriteTransaction) -> None:
-        """Stop the digest, and delete it from the store."""
+        """Stop updating the digest and delete it from the store."""
         self.is_running = False
         self._kept.clear()
         transaction.table(Table.META).delete(DIGEST_KEY)
 
     def step(self, transaction: WriteTransaction, slicer: Slicer) -> None:
-        """Add the next slice of the rows that already existed when the digest began."""
+        """Add the next slice of preexisting rows to the digest."""
         while self.is_running and self._position < len(_TABLES):
             table = _TABLES[self._position]
             if table is Table.INDEX:
@@ -139,7 +145,10 @@ class RunningDigest:
             self._position, self._place = self._position + 1, b""
 
     def _take_rows(self, transaction: WriteTransaction, table: Table) -> bytes | None:
-        """Add rows of a table to the digest; return the key to continue with, or None at the end of the table."""
+        """Add rows from a table to the digest.
+
+        Return the key to resume from, or None at the end of the table.
+        """
         size = 0
         for rows, (key, value) in enumerate(transaction.table(table).scan(self._place, None)):
             if rows == STEP_ROWS or size >= STEP_BYTES:
@@ -148,12 +157,12 @@ class RunningDigest:
         return None
 
     def _take_keys(self, transaction: WriteTransaction, slicer: Slicer) -> bytes | None:
-        """Add the records of live keys to the digest, as `_take_rows` does for rows."""
+        """Like `_take_rows`, but add the records of live keys to the digest."""
         records, old = transaction.table(Table.REV), entry_bound(self._begin_revision)
         work = size = 0
         for place, entry in transaction.table(Table.INDEX).scan(self._place, None):
             slicer.worked(1)
-            # Tombstones must not affect the digest, because some members have removed them already.
+            # Tombstones must not affect the digest, because some members may already have removed them.
             if entry[ENTRY_FLAGS] & TOMBSTONE:
                 continue
             if work >= STEP_ROWS * _NEW_KEYS_PER_ROW or size >= STEP_BYTES:
@@ -165,7 +174,7 @@ class RunningDigest:
         return None
 
     def end_entry(self, index: Index, revision: Revision) -> None:
-        """Add the effects of the entry at ``index``, after which the store is at ``revision``."""
+        """Update the digest with the effects of the entry at ``index`` and the resulting ``revision``."""
         self._index = index
         if self.is_running:
             packed = _ENTRY.pack(self.effects.total & _TOTAL_MASK, revision)
@@ -174,7 +183,7 @@ class RunningDigest:
         self.effects.total = 0
 
     def save(self, transaction: WriteTransaction) -> None:
-        """Store the digest in the transaction that stores the index of its last entry."""
+        """Save the digest in the same transaction as the index of the last applied entry."""
         if self.is_running:
             head = _ROW.pack(
                 self._index, self._value, self._begin_index, self._begin_revision, self._position

@@ -1,4 +1,4 @@
-"""Decides which requests a standby refuses, and writes the source's revisions, leases and users to its store."""
+"""Decides which requests a standby rejects, and replays the source's revisions, leases and users."""
 
 from __future__ import annotations
 
@@ -39,53 +39,57 @@ from zetcd.messages.standby import (
     StandbyRecord,
 )
 
-#: Request types that are refused by a standby, and by a primary that is held for a cutover.
+#: Request types that are rejected on a standby, and on a primary that is on hold for a cutover.
 _OF_PRIMARY: Final = frozenset(
     [kind for kind, row in CALLS.items() if not row.is_for_standbys] + [LeaseExpireRequest]
 )
-#: Maximum number of a key's bytes that are shown in a message.
+#: Maximum number of bytes of a key to show in a message.
 _SHOWN_BYTES: Final = 80
 #: Maximum number of keys in a page.
 _PAGE_KEYS: Final = 2_000
-#: Size in bytes at which a page ends.
+#: A page is considered full once it reaches this many bytes.
 _PAGE_BYTES: Final = 2 * 1024 * 1024
 #: Number of keys to read from the index at a time.
 _STEP_KEYS: Final = 256
 
 
 class StoredRole:
-    """The cluster role that one store records."""
+    """The cluster's role, as recorded in the store."""
 
     def __init__(self, transaction: ReadTransaction) -> None:
         self.record: StandbyRecord = load_record(transaction)
-        #: Whether the cluster is a standby or is held for a cutover. If not, requests need no further role check.
+        #: Whether the cluster is a standby or is on hold for a cutover. If false, no further role checks are needed.
         self.is_restricted: bool = _is_restricted(self.record)
 
     def save(self, transaction: WriteTransaction, record: StandbyRecord) -> None:
-        """Store a new record."""
+        """Save a new role record."""
         self.record, self.is_restricted = record, _is_restricted(record)
         save_record(transaction, record)
 
     def refusal(self) -> ZetcdError:
-        """Return the error with which a restricted cluster refuses a request."""
+        """Return the error used to reject requests while the cluster is a standby or on hold for a cutover."""
         return IsStandby() if self.record.is_standby else HeldForCutover()
 
     def was_primary_since(self, revision: Revision) -> bool:
-        """Return whether only this cluster can have executed a write that was sent after ``revision``."""
+        """Return whether this cluster has been the primary since ``revision``.
+
+        If so, no other cluster can have executed a write that was sent after that revision.
+        """
         record = self.record
         last = record.revision + (FORCED_REVISIONS if record.is_forced else 0)
         return not self.is_restricted and (not last or revision > last)
 
     def check(self, request: Message, *, may_set_token_key: bool) -> None:
-        """Raise `refusal` unless the request is allowed on a restricted cluster."""
+        """Reject the request unless it is allowed while the cluster is a standby or on hold for a cutover."""
         if isinstance(request, ClusterVersionRequest):
-            # A downgrade is refused, because the previous release would accept writes.
+            # Reject downgrades, because the previous release would ignore the restriction and accept writes.
             is_allowed = not request.is_downgrade
         elif isinstance(request, AuthEnableRequest):
             is_allowed = may_set_token_key
         elif isinstance(request, RevisionBumpRequest):
-            # Allow the bump on a held primary, whose surviving member may have missed the end of the hold and later
-            # writes. A standby needs no bump, because it fetches missing revisions again.
+            # Allow a revision bump on a primary that is on hold for a cutover, because the surviving member may have
+            # missed the release of the hold and the writes that followed. A standby does not need a bump, because it
+            # refetches any missing revisions.
             is_allowed = not self.record.is_standby
         else:
             is_allowed = type(request) not in _OF_PRIMARY
@@ -98,20 +102,20 @@ def _is_restricted(record: StandbyRecord) -> bool:
 
 
 def replay_refusal(record: StandbyRecord, request: ReplayRequest, revision: Revision) -> str:
-    """Return why a replay cannot be applied to a store at ``revision``, or "" if it can."""
+    """Return the reason a replay cannot be applied to a store at ``revision``, or "" if it can be."""
     if not record.is_standby:
         return "this cluster is a primary"
     if record.peer not in (0, request.source):
         return f"this standby follows cluster {record.peer:x}, not {request.source:x}"
     if request.revisions and request.after != revision:
-        return f"the store is at revision {revision}, not at {request.after}"
+        return f"the store is at revision {revision}, expected {request.after}"
     return ""
 
 
 def replay_leases(
     transaction: WriteTransaction, lessor: Lessor, leases: Sequence[ReplayedLease], now: float
 ) -> None:
-    """Grant the leases that are new, and correct the TTLs of the others."""
+    """Grant any new leases and update the TTLs of existing ones."""
     for each in leases:
         ttl = min(max(each.granted_ttl, lessor.options.ttl_seconds_min), TTL_SECONDS_MAX)
         lease = lessor.leases.get(each.id)
@@ -123,12 +127,15 @@ def replay_leases(
 
 
 def replay_revision(writer: StoreWriter, lessor: Lessor, events: Sequence[Event]) -> str:
-    """Write the events of the next revision. Return "" on success, or the reason if they conflict with the store."""
+    """Write the next revision's events to the store.
+
+    Return "" on success, or an explanation if the events conflict with the store.
+    """
     revision = writer.state.current_revision + 1
     if not events:
         return f"revision {revision} has no events"
     view = writer.view
-    # Create revision and version of each key that this revision has already changed; zeros for a deleted key.
+    # The create revision and version of each key already changed in this revision. Both are 0 for a deleted key.
     changed: dict[bytes, tuple[int, int]] = {}
     entries: list[bytes | None] = []
     for event in events:
@@ -149,7 +156,7 @@ def replay_revision(writer: StoreWriter, lessor: Lessor, events: Sequence[Event]
         if event.type is EventType.PUT:
             writer.put(kv.key, kv.value, kv.lease, entry=entry)
         else:
-            assert entry is not None, "the deletion was checked"
+            assert entry is not None, "a key must exist if its deletion passed validation"
             writer.delete([(kv.key, entry)])
         writer.slicer.worked(1 + len(kv.value) // BYTES_PER_KEY)
     return ""
@@ -163,26 +170,28 @@ def _created_and_version(entry: bytes | None) -> tuple[int, int]:
 
 
 def _misfit(event: Event, revision: Revision, stored: tuple[int, int], lessor: Lessor) -> str:
-    """Return why an event conflicts with the key's ``stored`` state, or "" if it does not."""
+    """Describe how an event conflicts with the key's ``stored`` state, or return "" if it does not."""
     kv, created, version = event.kv, stored[0], stored[1]
     if not kv.key or kv.mod_revision != revision:
         return f"the event belongs to revision {kv.mod_revision}" if kv.key else "the key is empty"
     if event.type is EventType.DELETE:
-        return "" if version else "the source deletes it, and the standby does not have it"
+        return (
+            "" if version else "the source deleted this key, but it does not exist on the standby"
+        )
     if kv.create_revision != (created or revision) or kv.version != version + 1:
         return (
-            f"the source has version {kv.version} since revision {kv.create_revision}, "
-            f"the standby would have version {version + 1} since {created or revision}"
+            f"the source has version {kv.version} (created at revision {kv.create_revision}), but the standby "
+            f"would have version {version + 1} (created at revision {created or revision})"
         )
     if kv.lease and kv.lease not in lessor.leases:
-        return f"its lease {kv.lease:x} is unknown"
+        return f"the key is attached to unknown lease {kv.lease:x}"
     return ""
 
 
 def are_newer(given: ReplayedUsers, record: StandbyRecord) -> bool:
-    """Return whether the given users are newer than the standby's.
+    """Return whether the given user data is newer than the standby's copy.
 
-    etcd can turn authentication on without a new auth revision.
+    etcd can enable authentication without incrementing the auth revision.
     """
     if given.revision == record.users_revision:
         return given.is_enabled and not record.users_enabled
@@ -190,16 +199,16 @@ def are_newer(given: ReplayedUsers, record: StandbyRecord) -> bool:
 
 
 def stored_users(transaction: ReadTransaction) -> ReplayedUsers:
-    """Return the users, roles and limits, in the form in which `replay_users` takes them."""
+    """Return the users, roles and limits in the format that `replay_users` expects."""
     stored = AuthTables(transaction)
     state, users, roles = stored.state(), tuple(stored.users()), tuple(stored.roles())
     return ReplayedUsers(state.revision, state.is_enabled, users, roles, tuple(stored.limits()))
 
 
 def replay_users(stored: WritableAuthTables, given: ReplayedUsers) -> None:
-    """Replace users, roles and limits. Tokens stay valid unless their user's password has changed."""
+    """Replace all users, roles and limits. A user's tokens remain valid unless the password has changed."""
     state = stored.state()
-    # A new revision invalidates all cached permissions.
+    # Advancing the auth revision invalidates all cached permissions.
     revision = max(given.revision, state.revision + 1)
     known = {each.name: each for each in stored.users()}
     for user in given.users:
@@ -223,7 +232,10 @@ def replay_users(stored: WritableAuthTables, given: ReplayedUsers) -> None:
 def take_over_leases(
     transaction: WriteTransaction, writer: StoreWriter, lessor: Lessor, *, is_forced: bool
 ) -> None:
-    """Give every lease its full TTL, because a standby sees no renewals. ``is_forced`` forbids later renewals."""
+    """Reset every lease to its full TTL, because renewals are not replicated to a standby.
+
+    If ``is_forced`` is set, the leases can no longer be renewed.
+    """
     for lease_id in sorted(lessor.leases):
         lease = lessor.leases[lease_id]
         if lease.remaining_ttl or is_forced:
@@ -236,7 +248,7 @@ def take_over_leases(
 def keys_page(view: View, query: KeysQuery, work_max: int = SLICE_KEYS) -> KeysPage:
     """Return the next page of keys.
 
-    Deleted keys count towards ``work_max``, so a page can be empty even though more keys follow.
+    Deleted keys count toward ``work_max``, so a page can be empty even though more keys follow.
     """
     reading = Reading()
     try:
@@ -248,7 +260,7 @@ def keys_page(view: View, query: KeysQuery, work_max: int = SLICE_KEYS) -> KeysP
     size = 0
     while not scan.is_done:
         place = scan.next_index_key
-        # Long keys are hashed in the index, so their index key cannot serve as the start of the next page.
+        # Long keys are hashed in the index, so their index keys cannot be used as the starting point for the next page.
         if reading.work >= work_max and place is not None and len(place) < PLAIN_BYTES_MAX:
             return KeysPage(tuple(kvs), place)
         for each in scan.take(_STEP_KEYS):

@@ -1,4 +1,4 @@
-"""Executes the two requests that a standby adds to the log: `ReplayRequest` and `SwitchRequest`."""
+"""Executes the two standby request types in the log, `ReplayRequest` and `SwitchRequest`."""
 
 from __future__ import annotations
 
@@ -51,7 +51,7 @@ class StandbyExecution:
         forget_lease: Callable[[LeaseID], None],
         follow_users: Callable[[WritableAuthTables], None],
     ) -> None:
-        """The three callbacks let a replay reuse the code that executes client requests."""
+        """Set up execution, with callbacks that let a replay reuse the code for client requests."""
         self._transaction = transaction
         self._writer = writer
         self._lessor = lessor
@@ -65,11 +65,13 @@ class StandbyExecution:
         self._follow_users = follow_users
 
     def replay(self, request: ReplayRequest, now: float) -> ReplayResponse:
-        """Apply the source's changes, up to the first revision that contradicts the store."""
+        """Apply the source's changes, stopping at the first revision that conflicts with the store."""
         record, state = self._role.record, self._writer.state
         refusal = standby.replay_refusal(record, request, state.current_revision)
         if refusal or self._alarms.forbids_revoking:
-            return ReplayResponse(Outcome.REFUSED, refusal or "the standby has the alarm CORRUPT")
+            return ReplayResponse(
+                Outcome.REFUSED, refusal or "the CORRUPT alarm is active on the standby"
+            )
         has_current_list = record.phase is not Phase.HELD or request.attempt == record.attempt
         if has_current_list or request.revisions:
             standby.replay_leases(self._transaction, self._lessor, request.leases, now)
@@ -91,7 +93,7 @@ class StandbyExecution:
         for events in request.revisions:
             if problem := standby.replay_revision(self._writer, self._lessor, events):
                 return problem
-            # Keep leases that have lost their keys, because only the source cluster may revoke a lease.
+            # Keep leases that no longer have any keys, because only the source cluster may revoke a lease.
             self._writer.detached.clear()
             self._end_revision()
         return ""
@@ -110,7 +112,7 @@ class StandbyExecution:
     def change_role(
         self, request: SwitchRequest, index: Index, term: Term, *, is_internal: bool
     ) -> SwitchResponse:
-        """Change the role record by the rules of `zetcd.core.standby`."""
+        """Update the role record according to the rules in `zetcd.core.standby`."""
         before, state, members = self._role.record, self._writer.state, sorted(self._members)
         if self._version.note_entry(LOG_VERSION_STANDBY, index, term):
             self._output.has_new_members = True
@@ -132,14 +134,14 @@ class StandbyExecution:
         )
 
     def _refusal(self, request: SwitchRequest, *, is_internal: bool) -> str:
-        """Return a reason for refusal that does not depend on the cutover phase, or "" if there is none."""
+        """Return a reason to reject the request regardless of the cutover phase, or "" if there is none."""
         if request.action is SwitchAction.GET:
             return ""
         if self._version.current.log_version < LOG_VERSION_STANDBY:
-            return "the cluster's version is too old: upgrade all members, or cancel the downgrade"
+            return "the cluster version is too old; upgrade all members or cancel the downgrade"
         is_local = self._role.record.is_standby or request.action is SwitchAction.CONFIRM
         if is_local and not is_internal:
-            return "only commands on the machine of a member can do that"
+            return "this command must be run locally on a member's host"
         return ""
 
     def _take_over(self, *, is_forced: bool) -> None:

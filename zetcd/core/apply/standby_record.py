@@ -1,4 +1,4 @@
-"""The layout of a cluster's role record in the table META."""
+"""Defines how the cluster's role is stored in the META table."""
 
 from __future__ import annotations
 
@@ -9,17 +9,17 @@ from zetcd.messages.codec import decoder_of, encode
 from zetcd.messages.standby import StandbyRecord
 
 STANDBY_KEY: Final = b"standby"
-#: The record that is assumed if the store has none.
+#: The default role record, used if the store does not contain one.
 NO_RECORD: Final = StandbyRecord()
 _DECODER: Final = decoder_of(StandbyRecord)
 
 
 def load_record(transaction: ReadTransaction | WriteTransaction) -> StandbyRecord:
-    """Return the record as the transaction sees it."""
+    """Read the role record in the given transaction."""
     packed = transaction.table(Table.META).get(STANDBY_KEY)
     return NO_RECORD if packed is None else _DECODER.decode(packed)
 
 
 def save_record(transaction: WriteTransaction, record: StandbyRecord) -> None:
-    """Store the record."""
+    """Save the role record."""
     transaction.table(Table.META).put(STANDBY_KEY, encode(record))

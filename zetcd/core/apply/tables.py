@@ -1,4 +1,4 @@
-"""The stored state other than keys: leases, members, the membership and the store's identity."""
+"""Loads and saves non-key state: leases, members, the Raft membership and the store's identity."""
 
 from __future__ import annotations
 
@@ -25,47 +25,50 @@ from zetcd.messages.codec import decoder_of, encode
 from zetcd.messages.raft import ConfState
 from zetcd.messages.standby import StandbyRecord
 
-#: The newest supported schema version. A store with a later version is refused.
+#: The newest supported schema version. A store with a newer version is rejected.
 SCHEMA_VERSION: Final = 6
 #: Schema version of a store that every release can open.
 _OPEN_SCHEMA_VERSION: Final = 1
-#: Schema version of a store with authentication or limits. Version 0.1.0 refuses it, as it would enforce neither.
+#: Schema version of a store that uses authentication or limits. Version 0.1.0 enforces neither, so it refuses to open
+#: such a store.
 _GUARDED_SCHEMA_VERSION: Final = 2
-#: Schema version of a store with encrypted data, which earlier releases would mistake for plain records.
+#: Schema version of a store with encrypted data, which earlier releases would mistake for unencrypted records.
 _ENCRYPTED_SCHEMA_VERSION: Final = 3
-#: Schema version of a store that limits a write rate, or a user's keys or bytes. Earlier releases would not enforce
-#: these limits.
+#: Schema version of a store with write rate limits, or with per-user limits on keys or bytes. Earlier releases would
+#: not enforce these limits.
 _EXTENDED_LIMITS_SCHEMA_VERSION: Final = 4
-#: Schema version of a store with a user's budget or connection limit, which version 0.2.0 would ignore.
+#: Schema version of a store with per-user budgets or connection limits, which version 0.2.0 would ignore.
 _BUDGETS_SCHEMA_VERSION: Final = 5
-#: The schema version for each log version of the cluster. Releases older than that log version refuse the schema.
+#: Maps the cluster's log version to a schema version. Releases that predate a log version reject the corresponding
+#: schema.
 _CLUSTER_SCHEMA_VERSIONS: Final = {3: 5, 4: 6}
 
 _CONF_STATE_KEY: Final = b"conf_state"
 #: The META key that identifies the store's cluster and member.
 IDENTITY_KEY: Final = b"identity"
 _LEASE: Final = struct.Struct(">QQ")
-#: Lease flags. The flags byte and the owner follow a lease's record, and are omitted if both are empty.
+#: Lease flags. The flags byte and the owner are appended to the lease record, unless both are empty.
 _ENDS_WITH_KEYS: Final = 1
 _INHERITED: Final = 2
 _MEMBER_KEY: Final = struct.Struct(">Q")
-#: Prefix of the META keys that each hold one removed member. The member's id follows in sixteen digits.
+#: Prefix of the META keys that record removed members. Each key ends with the member id as 16 hex digits.
 REMOVED_PREFIX: Final = b"removed/"
 _REMOVED_STOP: Final = b"removed0"
-#: Prefix of the META keys with each member's capabilities, as text. Version 0.1.0 never stores them.
+#: Prefix of the META keys that store each member's capabilities as text. Version 0.1.0 never writes these keys.
 LOG_VERSION_PREFIX: Final = b"log_version/"
 _LOG_VERSION_STOP: Final = b"log_version0"
-#: The META key of the cluster version. It looks like the log version of a member with id 0, so release 0.3.0 ignores it
-#: in checks and drops it in a restore.
+#: The META key for the cluster version. It has the same form as the log version key of a member with id 0, so release
+#: 0.3.0 ignores it during checks and drops it during a restore.
 _CLUSTER_VERSION_KEY: Final = b"log_version/0000000000000000"
-#: The META key that lists the ids of the store's encryption keys. They can differ between members, because each member
-#: encrypts its own store.
+#: The META key that lists the ids of the store's encryption keys. The list can differ between members, because each
+#: member encrypts its own store.
 ENCRYPTION_KEY: Final = b"encryption_keys"
-#: The META key that lists encryption keys that the store no longer needs, but the log and checkpoints may.
+#: The META key that lists former encryption keys. The store no longer uses these keys, but they may still be needed to
+#: read the log and checkpoints.
 FORMER_KEYS_KEY: Final = b"former_encryption_keys"
 #: The META key that marks a store as having checksums. Scans skip it.
 CHECKSUMS_KEY: Final = b"\0checksums"
-#: The META key of the running digest (`zetcd.core.apply.running_digest`).
+#: The META key for the running digest (`zetcd.core.apply.running_digest`).
 DIGEST_KEY: Final = b"digest"
 
 
@@ -74,12 +77,12 @@ class Abilities(NamedTuple):
 
     #: The member's `zetcd.common.version.LOG_VERSION`, or 0 for version 0.1.0.
     log_version: int = 0
-    #: Ids of the member's encryption keys, ascending.
+    #: The ids of the member's encryption keys, in ascending order.
     encryption_keys: tuple[int, ...] = ()
 
 
 class Identity(Message, frozen=True):
-    """The cluster and the member to which a store belongs."""
+    """Identifies the cluster and member that a store belongs to."""
 
     cluster_id: int
     member_id: NodeID
@@ -92,18 +95,18 @@ _IDENTITY_DECODER: Final = decoder_of(Identity)
 
 
 def initialise(backend: Backend, identity: Identity, members: tuple[Member, ...]) -> bool:
-    """Check that the store belongs to this member, or fill an empty store with the initial members.
+    """Check that the store belongs to this member, or populate an empty store with the initial members.
 
     Args:
-        backend: The tables.
+        backend: The storage backend.
         identity: This member's identity.
-        members: Members of the cluster at index 0; the voters are those that are not learners.
+        members: The cluster's members at index 0. Any member that is not a learner is a voter.
 
     Returns:
-        Whether the store was empty.
+        True if the store was empty.
 
     Raises:
-        DataDirMismatch: the store belongs to another cluster, member or version.
+        DataDirMismatch: the store belongs to another cluster or member, or its schema version is unsupported.
     """
     with backend.write() as transaction:
         meta = transaction.table(Table.META)
@@ -119,30 +122,30 @@ def initialise(backend: Backend, identity: Identity, members: tuple[Member, ...]
 
 
 def adopt(backend: Backend, identity: Identity) -> None:
-    """Assign a store to this member after it was restored from a checkpoint, possibly another member's.
+    """Take ownership of a store restored from a checkpoint, which may have come from another member.
 
     Raises:
-        DataDirMismatch: the store is empty, or belongs to another cluster or version.
+        DataDirMismatch: the store is empty, belongs to another cluster, or has an unsupported schema version.
     """
     with backend.write() as transaction:
         meta = transaction.table(Table.META)
         stored = meta.get(IDENTITY_KEY)
         if stored is None:
-            raise DataDirMismatch("the store does not say which member it belongs to")
+            raise DataDirMismatch("the store does not record which member it belongs to")
         given = _IDENTITY_DECODER.decode(stored)
         ours = replace(given, member_id=identity.member_id)
         _check_identity(ours, identity)
         meta.put(IDENTITY_KEY, encode(ours))
-        # The former encryption keys are not needed here, because the checkpoint was made after their last use.
+        # The former encryption keys are no longer needed, because the checkpoint was created after they were last used.
         meta.delete(FORMER_KEYS_KEY)
 
 
 def refound(transaction: WriteTransaction, identity: Identity, members: tuple[Member, ...]) -> None:
-    """Convert a store for the first member of a new cluster. Keys, leases and users are kept.
+    """Prepare a store for use by the first member of a new cluster, preserving keys, leases and users.
 
-    Members, removed members, alarms, fences and the role belong to the old cluster. So does the key that signs tokens.
-    With a shared key, an admin of one of the two clusters could become an admin of the other. The first leader of the
-    new cluster makes a new key.
+    Members, removed members, alarms, fences and the cluster role are discarded, because they belong to the old cluster.
+    The token signing key is also discarded, because sharing it would let an administrator of either cluster gain admin
+    access to the other. The new cluster's first leader generates a new signing key.
     """
     meta = transaction.table(Table.META)
     meta.delete(FORMER_KEYS_KEY)
@@ -188,9 +191,9 @@ def make_standby(
 
 
 def mark_schema(transaction: WriteTransaction) -> None:
-    """Set the schema version, so that only releases that support the store's content can open it.
+    """Set the schema version so that the store can be opened only by releases that support its contents.
 
-    The version depends on the cluster version, users, limits and encryption.
+    The schema version depends on the cluster version, users, limits and encryption.
     """
     meta = transaction.table(Table.META)
     stored = meta.get(IDENTITY_KEY)
@@ -203,7 +206,7 @@ def mark_schema(transaction: WriteTransaction) -> None:
         elif log_version:
             version = _CLUSTER_SCHEMA_VERSIONS[log_version]
         elif load_record(transaction).is_standby:
-            # The store has no cluster version yet, and earlier releases would accept writes.
+            # This standby has no cluster version yet. Lock out earlier releases, because they would accept writes.
             version = SCHEMA_VERSION
         elif any(has_budget(each) for each in users.limits()):
             version = _BUDGETS_SCHEMA_VERSION
@@ -218,26 +221,26 @@ def mark_schema(transaction: WriteTransaction) -> None:
 
 
 def has_checksums(transaction: ReadTransaction | WriteTransaction) -> bool:
-    """Return whether the store's values have checksums; version 0.3.0 cannot read those."""
+    """Return whether the store's values have checksums. Version 0.3.0 cannot read such values."""
     return transaction.table(Table.META).get(CHECKSUMS_KEY) is not None
 
 
 def wants_checksums(version: ClusterVersion, has_them: bool) -> bool:
     """Return whether a store should have checksums.
 
-    A restored store is left as it is until the cluster version is set.
+    A restored store keeps its current format until the cluster version is set.
     """
     return version.log_version >= LOG_VERSION_CLUSTER if version.log_version else has_them
 
 
 def awaits_conversion(transaction: ReadTransaction) -> bool:
-    """Return whether a downgrade has begun, and the previous release cannot read the store yet."""
+    """Return whether a downgrade has started but the store is not yet readable by the previous release."""
     version = load_cluster_version(transaction)[0]
     return has_checksums(transaction) and not wants_checksums(version, True)
 
 
 def conf_state_of(members: tuple[Member, ...]) -> ConfState:
-    """Return the membership that corresponds to a member table."""
+    """Build the Raft membership configuration from a member table."""
     return ConfState(
         voters=tuple(sorted(member.id for member in members if not member.is_learner)),
         learners=tuple(sorted(member.id for member in members if member.is_learner)),
@@ -245,7 +248,7 @@ def conf_state_of(members: tuple[Member, ...]) -> ConfState:
 
 
 def load_members(transaction: ReadTransaction | WriteTransaction) -> dict[NodeID, Member]:
-    """Return the members by id, ascending."""
+    """Return the members, keyed and sorted by id."""
     members = transaction.table(Table.MEMBER)
     return {
         _MEMBER_KEY.unpack(key)[0]: _MEMBER_DECODER.decode(packed)
@@ -254,7 +257,7 @@ def load_members(transaction: ReadTransaction | WriteTransaction) -> dict[NodeID
 
 
 def save_member(transaction: WriteTransaction, member: Member) -> None:
-    """Store one member."""
+    """Save a member to the member table."""
     transaction.table(Table.MEMBER).put(_MEMBER_KEY.pack(member.id), encode(member))
 
 
@@ -273,17 +276,17 @@ def load_removed(transaction: ReadTransaction | WriteTransaction) -> dict[NodeID
 
 
 def save_removed(transaction: WriteTransaction, member: Member) -> None:
-    """Record permanently that a member was removed."""
+    """Permanently record that a member was removed."""
     transaction.table(Table.META).put(_removed_key(member.id), encode(member))
 
 
 def delete_removed(transaction: WriteTransaction, member_id: NodeID) -> None:
-    """Delete the removal record of a member that was added again."""
+    """Delete the removal record of a member that has been re-added."""
     transaction.table(Table.META).delete(_removed_key(member_id))
 
 
 def load_abilities(transaction: ReadTransaction | WriteTransaction) -> dict[NodeID, Abilities]:
-    """Return the capabilities of the members that have published them."""
+    """Return the capabilities that each member has published, keyed by member id."""
     meta = transaction.table(Table.META)
     stored = meta.scan(LOG_VERSION_PREFIX, _LOG_VERSION_STOP)
     return {
@@ -308,7 +311,7 @@ def save_abilities(transaction: WriteTransaction, member_id: NodeID, abilities: 
 def load_cluster_version(
     transaction: ReadTransaction | WriteTransaction,
 ) -> tuple[ClusterVersion, Index]:
-    """Return the cluster's version, and the index that was stored with it."""
+    """Return the cluster version and the index that was stored with it."""
     packed = transaction.table(Table.META).get(_CLUSTER_VERSION_KEY)
     if packed is None:
         return ClusterVersion(), 0
@@ -325,9 +328,9 @@ def save_cluster_version(
 
 
 def load_encryption_keys(transaction: ReadTransaction | WriteTransaction) -> tuple[int, ...]:
-    """Return the ids of the encryption keys that the store may need.
+    """Return the ids of the encryption keys that may be required to read the store.
 
-    Id 0 stands for unencrypted records. The result is empty if the whole store is unencrypted.
+    An id of 0 denotes unencrypted records. The result is empty if the entire store is unencrypted.
     """
     packed = transaction.table(Table.META).get(ENCRYPTION_KEY)
     return () if packed is None else tuple([int(each, 16) for each in packed.split()])
@@ -353,14 +356,14 @@ def save_encryption_keys(transaction: WriteTransaction, ids: Collection[int]) ->
 
 
 def load_former_keys(transaction: ReadTransaction | WriteTransaction) -> dict[int, Index]:
-    """Map the id of each former encryption key to the last index at which the store needed it."""
+    """Return a map from each former encryption key id to the last index at which the store needed the key."""
     packed = transaction.table(Table.META).get(FORMER_KEYS_KEY) or b""
     pairs = [each.split(b":") for each in packed.split()]
     return {int(pair[0], 16): int(pair[1]) for pair in pairs}
 
 
 def keep_only_key(transaction: WriteTransaction, key_id: int, index: Index) -> None:
-    """Record that only one encryption key is needed after ``index``. The others become former keys."""
+    """Record that only one encryption key is needed after ``index``, and mark all others as former keys."""
     former = load_former_keys(transaction)
     for each in load_encryption_keys(transaction):
         if each not in (0, key_id):
@@ -376,24 +379,24 @@ def _removed_key(member_id: NodeID) -> bytes:
 
 
 def load_conf_state(transaction: ReadTransaction | WriteTransaction) -> ConfState:
-    """Return the membership at the consistent index."""
+    """Return the membership as of the consistent index."""
     packed = transaction.table(Table.META).get(_CONF_STATE_KEY)
     return ConfState() if packed is None else _CONF_STATE_DECODER.decode(packed)
 
 
 def save_conf_state(transaction: WriteTransaction, conf_state: ConfState) -> None:
-    """Store the membership."""
+    """Save the Raft membership configuration."""
     transaction.table(Table.META).put(_CONF_STATE_KEY, encode(conf_state))
 
 
 def load_leases(transaction: ReadTransaction | WriteTransaction) -> list[Lease]:
-    """Return all leases; their keys are not read."""
+    """Return all leases, without loading their attached keys."""
     leases = transaction.table(Table.LEASE)
     return [_unpack_lease(key, packed) for key, packed in leases.scan(b"", None)]
 
 
 def load_lease(transaction: ReadTransaction, lease_id: LeaseID) -> Lease | None:
-    """Return one lease, or None if there is none with this id."""
+    """Return the lease with the given id, or None if it does not exist."""
     key = pack_lease(lease_id)
     packed = transaction.table(Table.LEASE).get(key)
     return None if packed is None else _unpack_lease(key, packed)
@@ -414,12 +417,12 @@ def _unpack_lease(key: bytes, packed: bytes) -> Lease:
 
 
 def without_remaining_ttl(packed: bytes) -> bytes:
-    """Return the record of a lease without its remaining time."""
+    """Return a packed lease record with the remaining TTL field removed."""
     return packed[: _LEASE.size // 2] + packed[_LEASE.size :]
 
 
 def save_lease(transaction: WriteTransaction, lease: Lease) -> None:
-    """Store one lease."""
+    """Save a lease to the lease table."""
     packed = _LEASE.pack(lease.granted_ttl, lease.remaining_ttl)
     flags = (_ENDS_WITH_KEYS if lease.ends_with_keys else 0) | (
         _INHERITED if lease.is_inherited else 0
@@ -430,20 +433,22 @@ def save_lease(transaction: WriteTransaction, lease: Lease) -> None:
 
 
 def is_same_store(identity: bytes, other: bytes) -> bool:
-    """Return whether two identity records name the same member, ignoring their schema versions."""
+    """Return whether two identity records refer to the same member, ignoring their schema versions."""
     stored = [_IDENTITY_DECODER.decode(each) for each in (identity, other)]
     return stored[0] == replace(stored[1], schema_version=stored[0].schema_version)
 
 
 def _check_identity(stored: Identity, wanted: Identity) -> None:
-    """Refuse a store that is not this member's."""
+    """Raise an error if the store does not belong to this member or has an unsupported schema version."""
     if not _OPEN_SCHEMA_VERSION <= stored.schema_version <= SCHEMA_VERSION:
         raise DataDirMismatch(
-            f"store has schema version {stored.schema_version}, this program reads {SCHEMA_VERSION}"
+            f"store has schema version {stored.schema_version}, but this release supports versions up to "
+            f"{SCHEMA_VERSION}"
         )
     if stored.cluster_id != wanted.cluster_id:
         raise DataDirMismatch(
-            f"the store belongs to cluster {stored.cluster_id:x}, but this member belongs to {wanted.cluster_id:x}"
+            f"the store belongs to cluster {stored.cluster_id:x}, but this member belongs to cluster "
+            f"{wanted.cluster_id:x}"
         )
     if stored.member_id != wanted.member_id:
         raise DataDirMismatch(

@@ -1,11 +1,13 @@
-"""Determines which entries of a log on disk are committed.
+"""Determines which entries in an on-disk log are committed.
 
-The log records the commit index, but only with its next write. The member reports it sooner, but refers to its log
-in memory, while the disk may still hold an entry that another leader has replaced. The reported index is therefore
-used only if the log ends with an entry of the reported term or a later one. That term's leader had every committed
-entry, and its entry on this disk proves that all preceding entries match the leader's.
+The commit index on disk lags behind, because it is not persisted until the next log write. A running member reports a
+more recent commit index, but that index refers to its in-memory log, and the disk may still contain an entry that
+another leader has since replaced. The reported index is therefore used only if the last entry on disk is from the
+reported term or a later one. The leader of that term had every committed entry, and finding one of its entries on disk
+proves that all preceding entries match its log.
 
-Entries that a stopped member's store has applied also count as committed, if the log has the same entry.
+If the member is stopped, entries that have been applied to its store also count as committed, provided that the log
+contains the last applied entry.
 """
 
 from __future__ import annotations
@@ -18,14 +20,14 @@ from zetcd.core.wal.log_index import LogIndex
 
 
 class Said(NamedTuple):
-    """The term and commit index that a running member reports."""
+    """The term and commit index reported by a running member."""
 
     term: Term
     committed: Index
 
 
 def committed_index(log: LogIndex, said: Said | None, applied: Applied | None = None) -> Index:
-    """Return the last committed index of ``log``. ``said`` is None if the member does not answer."""
+    """Return the last committed index in ``log``. ``said`` is None if the member did not respond."""
     index = min(log.hard_state.commit, log.last_index)
     if applied is not None and applied.term and log.term_of(applied.index) == applied.term:
         index = max(index, applied.index)

@@ -1,7 +1,8 @@
-"""Determines from object names alone which base backup and segments can restore each index.
+"""Uses object names alone to find the base backup and segments needed to restore to a given index.
 
-Segments of several members may overlap, and may end at any entry. A path prefers the segment that starts with the
-digest reached so far, and otherwise takes an overlapping one. The reader verifies the digest where they meet.
+Segments written by different members may overlap and may end at any entry. When building a path, the search prefers a
+segment whose start digest matches the end of the path so far, and falls back to an overlapping segment. The reader
+verifies the digest at each point where two segments meet.
 """
 
 from __future__ import annotations
@@ -23,14 +24,14 @@ _START: Final = short(DIGEST_AT_START)
 
 
 class Contents(NamedTuple):
-    """The base backups and segments of one cluster, both in ascending order."""
+    """A cluster's base backups and segments, each sorted in ascending order."""
 
     segments: tuple[SegmentName, ...]
     bases: tuple[BaseName, ...]
 
     @staticmethod
     def of(names: Iterable[str]) -> Contents:
-        """Parse the base backups and segments among ``names``, and ignore other objects."""
+        """Parse the base backup and segment names in ``names``, ignoring all other objects."""
         given = list(names)
         segments = (parse_segment_name(each) for each in given)
         bases = (parse_base(each) for each in given)
@@ -46,7 +47,7 @@ class Contents(NamedTuple):
 
 
 class Route(NamedTuple):
-    """A base backup and the segments that continue it."""
+    """A base backup and the segments to replay on top of it."""
 
     #: The base backup, or None to start from an empty store.
     base: BaseName | None
@@ -59,19 +60,19 @@ class Route(NamedTuple):
 
     @property
     def last(self) -> Index:
-        """The last index that the segments reach."""
+        """The last index covered by this route."""
         return self.segments[-1].last if self.segments else self.first
 
 
 class Span(NamedTuple):
-    """A range of the log in which every entry can be restored."""
+    """A range of log indexes, each of which is a valid restore point."""
 
     first: Index
     last: Index
 
 
 def path_from(segments: Sequence[SegmentName], index: Index) -> tuple[SegmentName, ...]:
-    """Return the chain of segments that starts after ``index`` and reaches furthest."""
+    """Return the chain of segments that continues from ``index`` and extends furthest into the log."""
     followers: dict[tuple[Index, str], SegmentName] = {}
     for segment in segments:
         key = (segment.first, segment.before)
@@ -82,8 +83,8 @@ def path_from(segments: Sequence[SegmentName], index: Index) -> tuple[SegmentNam
     while True:
         following = followers.get((at + 1, digest)) or _overlapping(segments, at, is_begin=not path)
         if following is None and path:
-            # Switch to another member's chain if one of its segments ends at the same entry. Its running digest may
-            # differ.
+            # Switch to another member's chain if one of its segments ends at the same entry. That chain may have a
+            # different running digest.
             twins = (e for e in segments if e.last == at and (at + 1, e.after) in followers)
             following = next(twins, None)
         if following is None:
@@ -97,7 +98,8 @@ def _overlapping(
 ) -> SegmentName | None:
     """Return the longest segment that contains the entry after ``at``.
 
-    Unless it is the first segment of the path, it must also contain ``at``, which links it to its predecessor.
+    Unless the returned segment is the first in the path, it must also contain ``at`` itself, so that it can be linked
+    to the previous segment.
     """
     before = at + 1 if is_begin else at
     fitting = (each for each in segments if each.first <= before and each.last > at)
@@ -105,7 +107,7 @@ def _overlapping(
 
 
 def routes(contents: Contents) -> Iterator[Route]:
-    """Yield a route from each base backup, the newest first."""
+    """Yield a route from each base backup, newest first."""
     for base in reversed(contents.bases):
         yield Route(base, path_from(contents.segments, base.index))
     if any(each.first == 1 and each.before == _START for each in contents.segments):
@@ -113,13 +115,13 @@ def routes(contents: Contents) -> Iterator[Route]:
 
 
 def route_to(contents: Contents, index: Index) -> Route | None:
-    """Return the shortest route to ``index``, or None if it cannot be restored."""
+    """Return the shortest route to ``index``, or None if the archive cannot be restored to that index."""
     fitting = (each for each in routes(contents) if each.first <= index <= each.last)
     return next(fitting, None)
 
 
 def spans(contents: Contents) -> tuple[Span, ...]:
-    """Return the restorable ranges of the log, ascending. Gaps separate them."""
+    """Return the restorable log ranges in ascending order, with adjacent ranges merged."""
     merged: list[Span] = []
     for route in sorted(routes(contents), key=lambda each: each.first):
         if merged and route.first <= merged[-1].last + 1:
@@ -136,7 +138,7 @@ def is_broken(contents: Contents) -> bool:
 
 
 def whole_from(contents: Contents) -> Index:
-    """Return the index after which the archive has no gap up to its newest segment."""
+    """Return the index after which the archive is contiguous through its newest segment."""
     newest, at = contents.newest, 0
     if newest is None:
         return at

@@ -1,9 +1,10 @@
-"""Decides which small segments are joined, and which segments that makes redundant.
+"""Decides which small segments to join, and which segments become redundant as a result.
 
     1…9 │ 10…12 │ 13…40 │ 41…44 │ 45…   ──►   1…44 │ 45…
 
-Segments are never modified. The joined segment is written beside its parts, which are removed later, and a route
-prefers the longest segment. The newest segments are not joined, because concurrent archivers still compare them.
+Segments are never modified. A joined segment is written alongside the originals, which are removed later. In the
+meantime, routes prefer the longest segment. The newest segments are not joined, because concurrent archivers still use
+them for comparison.
 """
 
 from __future__ import annotations
@@ -19,21 +20,21 @@ from zetcd.core.archive.manifests import periods_among
 from zetcd.core.archive.object_names import SegmentName, short
 from zetcd.core.archive.segment import ArchiveSegment, Description, Timestamp, assembled, extended
 
-#: The number of newest segments that are never joined. The same number limits how many are joined at once.
+#: Number of recent segments to exclude from joining. This is also the maximum number of segments to join at once.
 SEGMENTS_KEPT: Final = 64
-#: The stored size limit of a joined segment. A segment of half this size is not joined with others.
+#: Maximum stored size of a joined segment. Segments that are at least half this size are not joined.
 _JOINED_BYTES: Final = 1024 * 1024
 
 
 class Covered(NamedTuple):
-    """A segment, and the smaller segments whose entries it contains."""
+    """A segment together with the smaller segments that it makes redundant."""
 
     outer: SegmentName
     inner: tuple[SegmentName, ...]
 
 
 class Plan(NamedTuple):
-    """The joins and removals that make an archive smaller without losing data."""
+    """A set of segment joins and removals that shrink an archive without losing data."""
 
     covered: tuple[Covered, ...]
     #: Groups of consecutive segments, each of which can be joined into one segment.
@@ -43,7 +44,7 @@ class Plan(NamedTuple):
 def plan(
     segments: Iterable[SegmentName], sizes: Mapping[str, int], kept: int = SEGMENTS_KEPT
 ) -> Plan:
-    """Plan the joins and removals, given the size of each object."""
+    """Plan which segments to join and remove, based on the object sizes."""
     found: list[tuple[SegmentName, list[SegmentName]]] = []
     for segment in sorted(segments, key=lambda each: (each.first, -each.last)):
         if not found or segment.last > found[-1][0].last:
@@ -62,7 +63,7 @@ def _groups(
 ) -> tuple[tuple[SegmentName, ...], ...]:
     groups: list[list[SegmentName]] = [[]]
     total = 0
-    # Never join across a change of encryption keys, or a restore would need the earlier keys too.
+    # Never join segments across an encryption key change, because a restore would then also require the earlier keys.
     key_changes = sorted(periods_among(sizes).values())
     for segment in segments:
         size, group = sizes[str(segment)], groups[-1]
@@ -84,7 +85,10 @@ def _groups(
 
 
 def _is_next(before: SegmentName, segment: SegmentName) -> bool:
-    """Return whether there is no gap between two segments. Overlapping segments are compared by their entries."""
+    """Return whether one segment follows another without a gap.
+
+    Overlapping segments are verified by comparing their entries.
+    """
     if segment.is_sealed != before.is_sealed:
         return False
     if segment.first == before.last + 1:
@@ -93,7 +97,10 @@ def _is_next(before: SegmentName, segment: SegmentName) -> bool:
 
 
 def joined_timestamps(descriptions: Iterable[Description]) -> tuple[Timestamp, ...]:
-    """Merge the timestamps of consecutive segments. The result ascends even if the members' clocks differ."""
+    """Merge the timestamps of consecutive segments.
+
+    The result is in ascending order even if there is clock skew between members.
+    """
     timestamps: list[Timestamp] = []
     for timestamp in (each for description in descriptions for each in description.marks):
         if not timestamps:
@@ -121,7 +128,7 @@ def joined_parts(segments: Sequence[tuple[Description, bytes]]) -> tuple[Descrip
 
 
 def parts_of(segment: ArchiveSegment, others: Iterable[SegmentName]) -> tuple[SegmentName, ...]:
-    """Return the segments in ``others`` that ``segment`` contains, based on their start and end digests."""
+    """Return the segments in ``others`` that lie within ``segment``, based on their start and end digests."""
     description, digest = segment.description, segment.description.before
     digests = {description.first - 1: short(digest)}
     for entry in segment.entries:
@@ -131,7 +138,7 @@ def parts_of(segment: ArchiveSegment, others: Iterable[SegmentName]) -> tuple[Se
 
 
 def sealed_parts_of(segment: Description, others: Iterable[SegmentName]) -> tuple[SegmentName, ...]:
-    """Like `parts_of`, but for an encrypted segment. The digests come from its description."""
+    """Like `parts_of`, but for an encrypted segment, using the digests in its description."""
     digests = {segment.first - 1: short(segment.before)}
     return _fitting(digests | {each.last: short(each.after) for each in segment.parts}, others)
 

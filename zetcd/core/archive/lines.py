@@ -1,13 +1,15 @@
 """Decides which of a cluster's archive folders is current, and detects when two are in use at once.
 
-Each folder holds one *line* of data. A restore begins a new history, which is a new line. A copy of a disk keeps its
-history id, and becomes a line of its own with the first entry that differs from the original's.
+Each folder contains one *line*, meaning one lineage of the cluster's data. A restore starts a new history, and
+therefore a new line. A cloned disk keeps its history id, but becomes a separate line at the first entry that differs
+from the original.
 
-The line that began last is *current*: it is assumed to have replaced the others. If another line is still being
-written, its archiver *disputes* that, until an administrator chooses one. Both are recorded in object names::
+The most recently started line is the *current* one, and is assumed to have replaced the others. If another line is
+still being written, its archiver *disputes* the current line until an administrator chooses between them. Choices and
+disputes are recorded in object names::
 
-    lines/chosen-<rank>      this folder has that rank now
-    lines/disputes-<rank>    this line was alive while the folder with that rank was current
+    lines/chosen-<rank>      this folder now has the given rank
+    lines/disputes-<rank>    this line was active while the folder with the given rank was current
 """
 
 from __future__ import annotations
@@ -24,29 +26,30 @@ from zetcd.core.archive.object_names import SHORT_DIGITS
 
 FOLDER: Final = "lines/"
 _CLAIM: Final = re.compile(rf"{FOLDER}(chosen|disputes)-([0-9a-f]{{16}})", re.ASCII)
-#: A search by name ends after this many missing folders. An administrator may have removed those of earlier copies.
+#: When probing for folders by name, give up after this many misses. There can be gaps, because an administrator may
+#: have removed the folders of earlier copies.
 _FORKS_TRIED: Final = 4
 
 
 class Line(NamedTuple):
     """One lineage of a cluster's data, as recorded in one archive folder."""
 
-    #: When the line began or was last chosen, in milliseconds since 1970. The line with the highest rank is current.
-    #: The first folder has rank 0 until it is chosen.
+    #: The time at which this lineage was started or last chosen, in milliseconds since 1970. The lineage with the
+    #: highest rank is the current one. The first folder has rank 0 until it is chosen.
     rank: int
     #: The part of the folder's name after the cluster id; empty for the first folder.
     suffix: str
-    #: The history id; empty if the folder records none.
+    #: The history id, or an empty string if the folder does not record one.
     history: str = ""
     #: See `HistoryRecord.fork_index`.
     fork_index: Index = 0
     is_chosen: bool = False
-    #: The ranks of the other lines that were current while this line was still being written.
+    #: The ranks of other lineages that were current while this one was still being written.
     disputes: tuple[int, ...] = ()
 
 
 def line_of(suffix: str, record: HistoryRecord | None, names: Iterable[str]) -> Line:
-    """Return the line of a folder, given its record and the names of its objects."""
+    """Build the `Line` for a folder from its history record and its object names."""
     claims = [(each[1], int(each[2], 16)) for each in filter(None, map(_CLAIM.fullmatch, names))]
     chosen = [rank for kind, rank in claims if kind == "chosen"]
     return Line(
@@ -60,17 +63,20 @@ def line_of(suffix: str, record: HistoryRecord | None, names: Iterable[str]) -> 
 
 
 def is_disputed(lines: Sequence[Line]) -> bool:
-    """Return whether another line was written at the same time as the current one."""
+    """Return whether another lineage was being written at the same time as the current one."""
     return any(each != max(lines) and max(lines).rank in each.disputes for each in lines)
 
 
 def next_rank(lines: Iterable[Line], wall_ms: int) -> int:
-    """Return a rank above all others, even if the clocks of the machines differ."""
+    """Return a rank higher than all existing ranks, even if there is clock skew between machines."""
     return max([wall_ms, *(each.rank + 1 for each in lines)])
 
 
 def next_suffix(lines: Iterable[Line], history: str) -> str:
-    """Return the suffix for a new line of a history. All archivers of that line compute the same one."""
+    """Return the folder suffix for a new lineage in the given history.
+
+    All archivers for that lineage compute the same suffix.
+    """
     taken = {each.suffix for each in lines if each.history}
     return next(each for each in _fork_suffixes(history) if each not in taken)
 
@@ -81,7 +87,7 @@ def _fork_suffixes(history: str) -> Iterator[str]:
 
 
 def likely_suffixes(lines: Iterable[Line], history: str) -> list[str]:
-    """Return the suffixes at which to look for more lines of a history, if the folders cannot be listed."""
+    """Return the suffixes to probe for a history's other lineages when folders cannot be listed."""
     if not history:
         return [""]
     taken = {each.suffix for each in lines}
@@ -90,10 +96,10 @@ def likely_suffixes(lines: Iterable[Line], history: str) -> list[str]:
 
 
 def chosen_name(rank: int) -> str:
-    """Return the name of the object that gives its folder a new rank."""
+    """Return the name of the marker object that assigns a new rank to a folder."""
     return f"{FOLDER}chosen-{rank:016x}"
 
 
 def dispute_name(current: Line) -> str:
-    """Return the name of the object that records a conflict with the current line."""
+    """Return the name of the marker object that records a conflict with the current lineage."""
     return f"{FOLDER}disputes-{current.rank:016x}"

@@ -1,8 +1,8 @@
 """The unencrypted JSON files that describe an archive's history, base backups and encryption keys.
 
-    history.json                      whose history the folder has
+    history.json                      the history that this folder belongs to
     base/<base backup>.json           a manifest: time, revision, keys and checksum
-    keys/<first index>-<digest>.json  which keys the segments need from that entry on
+    keys/<first index>-<digest>.json  the keys needed to decrypt segments from that index onward
 
 Version 0.2.0 neither writes nor reads these files, and they are not needed to restore a revision.
 """
@@ -29,82 +29,87 @@ _Record = TypeVar("_Record", bound=msgspec.Struct)
 
 
 class HistoryRecord(msgspec.Struct, frozen=True):
-    """Identifies the history whose entries a folder contains."""
+    """Identifies the history that is archived in a folder."""
 
     #: The history id in hexadecimal.
     history_id: Annotated[str, msgspec.Meta(pattern="^[0-9a-f]{16}$")]
     #: When the history was first archived, in milliseconds since 1970.
     began_ms: int
-    #: Whether the history began with an empty store, although the archive had another history of the same cluster.
+    #: Whether this history started from an empty store even though the archive already contained another history for
+    #: the same cluster.
     began_empty: bool = False
-    #: The commit index at which this folder forked from another with the same history id, or 0 if it is the first.
+    #: The commit index at which this folder forked from another folder with the same history id, or 0 if this is the
+    #: original folder.
     fork_index: Index = 0
 
 
 class KeySet(msgspec.Struct, frozen=True):
-    """How a file is encrypted."""
+    """The keys used to encrypt a file."""
 
-    #: Ids of keys from ``encryption-key-file``, sorted. All of them are needed.
+    #: The sorted ids of the keys used from ``encryption-key-file``. Decryption requires all of them.
     disk_keys: tuple[str, ...] = ()
-    #: The age public keys, sorted; empty if age is not used. Decryption needs the secret key of any one.
+    #: The sorted public keys used for ``age`` encryption, or empty if ``age`` is not used. Any one of the matching
+    #: secret keys can decrypt the file.
     recipients: tuple[str, ...] = ()
 
 
 class Manifest(msgspec.Struct, frozen=True):
-    """The metadata of a base backup. Times are milliseconds since 1970."""
+    """Metadata for a base backup. Times are in milliseconds since 1970."""
 
     revision: Revision
-    #: The point in time that the backup captures, or 0 if unknown. It contains exactly the changes committed by then.
+    #: The point in time that the backup captures, or 0 if unknown. The backup contains exactly the changes committed up
+    #: to that time.
     time_ms: int
     written_ms: int
-    #: The keys of the base backup, or None if version 0.2.0 wrote it and they are unknown.
+    #: The base backup's encryption keys, or None if they are unknown because the backup was written by version 0.2.0.
     keys: KeySet | None = None
-    #: Checksum of the file as it is stored; empty if unknown.
+    #: Checksum of the stored file, or an empty string if unknown.
     sha256: str = ""
 
     @property
     def state_ms(self) -> int:
-        """The earliest known time by which the backup's state had been committed."""
+        """The earliest time by which all data in the backup is known to have been committed."""
         return self.time_ms or self.written_ms
 
 
 class KeyPeriod(msgspec.Struct, frozen=True):
-    """The encryption keys that segments may need from entry ``first`` until the next period begins."""
+    """The keys that may be needed to decrypt segments from entry ``first`` until the next period starts."""
 
     first: Index
-    #: The last revision that was known before ``first``; 0 if there is none.
+    #: The last known revision before entry ``first``, or 0 if there is none.
     revision: Revision
     keys: KeySet
 
     @property
     def name(self) -> str:
-        """The name of the period's file."""
+        """The file name for this key period."""
         digest = hashlib.sha256(encode_record(self)).hexdigest()[:16]
         return f"keys/{self.first:016x}-{digest}.json"
 
 
-#: Created at import, because msgspec can crash if two threads first use a type at the same time.
+#: The decoders are created at import time, because msgspec can crash if two threads race to use a type for the first
+#: time.
 _DECODERS: Final[dict[type, msgspec.json.Decoder[object]]] = {
     each: msgspec.json.Decoder(each) for each in (HistoryRecord, Manifest, KeyPeriod)
 }
 
 
 class NeededKeys(NamedTuple):
-    """The keys that are needed to restore a point."""
+    """The encryption keys required to restore to a given point."""
 
-    #: The disk keys, all of which are needed.
+    #: The disk encryption keys. All of them are required.
     disk_keys: tuple[str, ...] = ()
-    #: Groups of recipients. One secret key from each group is needed.
+    #: Groups of recipients. The restore requires one secret key from each group.
     recipients: tuple[tuple[str, ...], ...] = ()
-    #: Whether all files record the keys that they need.
+    #: Whether the required keys are known for every file involved.
     is_complete: bool = True
 
     def is_outdated(self, recipients: Sequence[str], disk_key: str | None) -> bool:
-        """Return whether the current keys are insufficient for the restore.
+        """Return whether the restore would require keys other than the current ones.
 
         Args:
-            recipients: the age public keys, each of which must suffice for a restore.
-            disk_key: the member's key; empty if it has none, or None if it is unknown or changing.
+            recipients: the current age public keys. Each recipient must be able to restore independently.
+            disk_key: the member's disk key, "" if it has none, or None if the key is unknown or being rotated.
         """
         if not self.is_complete:
             return bool(recipients or disk_key)
@@ -116,9 +121,9 @@ class NeededKeys(NamedTuple):
 def needed_keys(
     base_index: Index, base: KeySet | None, periods: Sequence[KeyPeriod], index: Index
 ) -> NeededKeys:
-    """Return the encryption keys that are needed to restore entry ``index``.
+    """Return the encryption keys required to restore to the entry at ``index``.
 
-    ``base`` holds the keys of the base backup, or is None if they are unknown.
+    ``base`` is the base backup's key set, or None if it is unknown.
     """
     used = [] if base is None else [base]
     is_complete = base is not None
@@ -134,10 +139,10 @@ def needed_keys(
 
 
 def next_keys(current: KeySet | None, used: KeySet, *, may_shrink: bool) -> KeySet | None:
-    """Return the keys for a new key period, or None if the current period already covers the keys in ``used``.
+    """Return the keys for a new key period, or None if the current period already covers ``used``.
 
-    While a cluster changes its disk key, entries alternate between two keys. Keys are therefore only added to the set,
-    until a base backup is about to be written (``may_shrink``).
+    While a cluster is rotating its disk key, entries alternate between the old and new keys. For this reason, keys are
+    removed from the set only when a base backup is about to be written (``may_shrink``).
     """
     if current is None or may_shrink or current.recipients != used.recipients:
         return None if used == current else used
@@ -151,18 +156,18 @@ def manifest_name(base: BaseName) -> str:
 
 
 def periods_among(names: Iterable[str]) -> dict[str, Index]:
-    """Return the names of key periods, each with its first entry."""
+    """Return a map from each key period file in ``names`` to the index of its first entry."""
     found = filter(None, map(_PERIOD.fullmatch, names))
     return {each[0]: int(each[1], 16) for each in found}
 
 
 def encode_record(record: msgspec.Struct) -> bytes:
-    """Encode a record as the content of its file."""
+    """Encode a record as the contents of a JSON file."""
     return msgspec.json.encode(record) + b"\n"
 
 
 def decode_record(content: bytes, kind: type[_Record], name: str) -> _Record:
-    """Decode the record in the file ``name``.
+    """Decode a record that was read from the file ``name``.
 
     Raises:
         CorruptArchive: the file is damaged.
@@ -170,4 +175,4 @@ def decode_record(content: bytes, kind: type[_Record], name: str) -> _Record:
     try:
         return cast(_Record, _DECODERS[kind].decode(content))
     except (msgspec.MsgspecError, ValueError) as error:
-        raise CorruptArchive(f"{name} does not decode: {error}") from None
+        raise CorruptArchive(f"cannot decode {name}: {error}") from None

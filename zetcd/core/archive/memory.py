@@ -1,7 +1,7 @@
-"""Tracks on every member whether the cluster is being archived, so that the loss of an archiver is noticed.
+"""Tracks whether the cluster is being archived, so that every member can detect a missing archiver.
 
-Members exchange an `ArchiveRecord` in their health reports, and each keeps the newest one. Only a member that keeps
-its log for an archive begins a period of archiving, and only an administrator ends it.
+Members exchange an `ArchiveRecord` in their health reports, and each member keeps the newest one. An archiving period
+can be started only by a member that retains its log for an archive, and ended only by an administrator.
 """
 
 from __future__ import annotations
@@ -14,17 +14,19 @@ import msgspec
 from zetcd.common.scalars import Index
 from zetcd.messages.health import ArchiveRecord
 
-#: Name of the state file. It is in the log's directory, so that it is never kept or lost without ``archived``.
+#: Name of the state file. It is stored in the log directory, so that it is always preserved or lost together with the
+#: ``archived`` file.
 MEMORY_NAME: Final = "archived-cluster.json"
 
 
 class ArchiveMemory(msgspec.Struct, frozen=True):
-    """The archiving state that one member keeps across restarts."""
+    """The archiving state that a member persists across restarts."""
 
     cluster: ArchiveRecord = ArchiveRecord()
-    #: The last entry that this member's archiver has archived; None if the member has no archiver.
+    #: Index of the last entry archived by this member's archiver, or None if the member has no archiver.
     own_index: Index | None = None
-    #: When the oldest unarchived entry began to wait, in seconds since 1970, or 0 if no entry is waiting.
+    #: The time at which the oldest unarchived entry became pending, in seconds since 1970, or 0 if no entries are
+    #: pending.
     waits_since: int = 0
 
 
@@ -51,9 +53,10 @@ def advanced(
     Args:
         memory: the previous state.
         own: the progress of the member's own archiver, or None if it has none.
-        heard: the records of the other members.
-        wall_seconds: seconds since 1970.
-        is_ended: an administrator has just ended archiving. Removing the file ``archived`` means the same.
+        heard: the records received from the other members.
+        wall_seconds: the current time, in seconds since 1970.
+        is_ended: whether an administrator has just turned off archiving. Removing the ``archived`` file has the same
+            effect.
     """
     record = max((memory.cluster, *heard), key=lambda each: (each.changes, each.index, -each.time))
     if own is None:

@@ -1,4 +1,4 @@
-"""Marks: points of an archive that have a name, such as ``before-upgrade``.
+"""Defines marks, which are named restore points in an archive, such as ``before-upgrade``.
 
 <cluster id>/marks/<name>.json      {"revision": 1234, "time": "2026-12-22T10:00:00Z", "index": 1300}
 """
@@ -13,19 +13,20 @@ import msgspec
 from zetcd.common.scalars import Index, Revision
 from zetcd.errors import CorruptArchive, InvalidArgument
 
-#: The prefix of the object names of marks.
+#: The object name prefix under which marks are stored.
 FOLDER: Final = "marks/"
 _SUFFIX: Final = ".json"
 _NAME: Final = re.compile(r"[A-Za-z0-9][A-Za-z0-9.-]{0,99}", re.ASCII)
 
 
 class NamedPoint(msgspec.Struct, frozen=True):
-    """The point of the archive that a mark names."""
+    """The restore point that a mark refers to."""
 
     revision: Revision
     #: When the mark was created, in UTC.
     time: str
-    #: The last index at that time, or 0 if unknown. Later entries may change users or leases at the same revision.
+    #: The last log index when the mark was created, or 0 if unknown. The revision alone is ambiguous, because later
+    #: entries can change users or leases without advancing it.
     index: Index = 0
 
 
@@ -45,18 +46,18 @@ def object_of(name: str) -> str:
 
 
 def name_of(stored: str) -> str | None:
-    """Return the name of the mark that an object stores, or None if the object is not a mark."""
+    """Extract the mark name from an object name, or return None if the object is not a mark."""
     is_one = stored.startswith(FOLDER) and stored.endswith(_SUFFIX)
     return stored[len(FOLDER) : -len(_SUFFIX)] if is_one else None
 
 
 def encode_point(point: NamedPoint) -> bytes:
-    """Encode a mark as the content of its object."""
+    """Encode a mark for storage in the archive."""
     return msgspec.json.encode(point) + b"\n"
 
 
 def decode_point(content: bytes, name: str) -> NamedPoint:
-    """Decode the object of the mark ``name``.
+    """Decode the stored mark called ``name``.
 
     Raises:
         CorruptArchive: the object is damaged.
@@ -64,4 +65,4 @@ def decode_point(content: bytes, name: str) -> NamedPoint:
     try:
         return _DECODER.decode(content)
     except msgspec.MsgspecError as error:
-        raise CorruptArchive(f"the mark {name} does not decode: {error}") from None
+        raise CorruptArchive(f"cannot decode mark {name}: {error}") from None

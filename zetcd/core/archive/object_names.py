@@ -1,11 +1,11 @@
-"""Builds and parses the names of an archive's objects. The names are enough to determine what can be restored.
+"""Builds and parses archive object names. The names alone are enough to determine what can be restored.
 
     <cluster id>/log/<first index>-<last index>-<digest before>-<digest after>.zlog
     <cluster id>/base/<index>-<term>-<digest>.checkpoint
 
-All numbers have 16 hexadecimal digits, so names sort by index. A name contains the first 8 bytes of each digest.
-Encrypted objects have the suffix ``.age``. A later history with the same cluster id has the folder ``<cluster
-id>-<history id>``.
+All numbers are written as 16 hexadecimal digits, so names sort by index. Digests are truncated to their first 8 bytes.
+Encrypted objects have the suffix ``.age``. Any later history with the same cluster id is stored in the folder
+``<cluster id>-<history id>``.
 """
 
 from __future__ import annotations
@@ -16,7 +16,7 @@ from typing import Final, NamedTuple
 
 from zetcd.common.scalars import Index, Term
 
-#: The number of a digest's digits that appear in a name.
+#: Number of hex digits of a digest to include in an object name.
 SHORT_DIGITS: Final = 16
 
 _HEX: Final = "([0-9a-f]{16})"
@@ -29,49 +29,49 @@ _SEALED_SUFFIX: Final = ".age"
 
 
 class SegmentName(NamedTuple):
-    """The name of an archive segment, which holds consecutive log entries. Names sort by index."""
+    """The name of an archive segment, which contains consecutive log entries. Names sort by index."""
 
     first: Index
     last: Index
-    #: Short running digests before the first entry and after the last one.
+    #: The truncated running digests before the first entry and after the last one.
     before: str
     after: str
     #: Whether the segment's entries are encrypted.
     is_sealed: bool = False
 
     def __str__(self) -> str:
-        """Return the name within the cluster's part of the archive."""
+        """Return the object name, relative to the cluster's folder."""
         suffix = _SEALED_SUFFIX if self.is_sealed else ""
         return f"log/{self.first:016x}-{self.last:016x}-{self.before}-{self.after}.zlog{suffix}"
 
 
 @dataclass(frozen=True, slots=True, order=True)
 class BaseName:
-    """The name of a base backup, which is a checkpoint. Names sort by index."""
+    """The name of a base backup (an archived checkpoint). Names sort by index."""
 
     index: Index
     term: Term
-    #: Short digest of the checkpoint.
+    #: The checkpoint's truncated digest.
     digest: str
     #: Whether the base backup is encrypted.
     is_sealed: bool = False
-    #: Distinguishes copies of one checkpoint that are encrypted for different recipients; usually empty.
+    #: Distinguishes copies of the same checkpoint that are encrypted for different recipients. Usually empty.
     copy: str = ""
 
     def __str__(self) -> str:
-        """Return the name within the cluster's part of the archive."""
+        """Return the object name, relative to the cluster's folder."""
         suffix = _SEALED_SUFFIX if self.is_sealed else ""
         digest = f"{self.digest}-{self.copy}" if self.copy else self.digest
         return f"base/{self.index:016x}-{self.term:016x}-{digest}.checkpoint{suffix}"
 
 
 def short(digest: bytes) -> str:
-    """Return the shortened digest that names use."""
+    """Truncate a digest for use in an object name."""
     return digest.hex()[:SHORT_DIGITS]
 
 
 def parse_segment_name(name: str) -> SegmentName | None:
-    """Parse the name of a segment, or return None if ``name`` is not one."""
+    """Parse ``name`` as a segment name, or return None if it does not match."""
     match = _SEGMENT.fullmatch(name)
     if match is None:
         return None
@@ -82,7 +82,7 @@ def parse_segment_name(name: str) -> SegmentName | None:
 
 
 def parse_base(name: str) -> BaseName | None:
-    """Parse the name of a base backup, or return None if ``name`` is not one."""
+    """Parse ``name`` as a base backup name, or return None if it does not match."""
     match = _BASE.fullmatch(name)
     if match is None:
         return None
@@ -91,19 +91,25 @@ def parse_base(name: str) -> BaseName | None:
 
 
 def folder_of(cluster_id: int, history: str = "") -> str:
-    """Return the name prefix of a cluster's objects; ``history`` is the id of a later history."""
+    """Return the name prefix for a cluster's objects.
+
+    For any history other than the cluster's first, pass the history id as ``history``.
+    """
     suffix = f"-{history[:SHORT_DIGITS]}" if history else ""
     return f"{cluster_id:016x}{suffix}/"
 
 
 def parse_folder(name: str) -> tuple[int, str] | None:
-    """Parse a folder name into the arguments of `folder_of`, or return None if it is not an archive's folder."""
+    """Parse a folder name into `folder_of` arguments, or return None if it is not an archive folder."""
     match = _FOLDER.fullmatch(name)
     return (int(match[1], 16), match[2] or "") if match else None
 
 
 def exact_name_of(folder: str) -> str:
-    """Return the ``--cluster`` value for exactly this folder. A bare cluster id selects the current folder."""
+    """Return the ``--cluster`` value that selects this specific folder.
+
+    A bare cluster id would select whichever folder is current.
+    """
     return folder if "-" in folder else f"{folder}-{'0' * SHORT_DIGITS}"
 
 

@@ -3,8 +3,8 @@
     base 100 ─── segments ─── base 400 ─── segments ─── base 700 ─── segments
     └──── removed ────┘       └─ kept: one more ─────────┘    ▲ every point from here on is kept
 
-One base backup before the needed one is kept, with the segments between them, in case the needed one is damaged.
-Of the older base backups, the newest of each day or week can be kept, without segments.
+In case the oldest required base backup is damaged, the one before it is also retained, along with the segments between
+the two. Among older base backups, the newest from each day or week can optionally be retained, without any segments.
 """
 
 from __future__ import annotations
@@ -20,25 +20,25 @@ from zetcd.core.archive.object_names import BaseName
 BASES_KEPT: Final = 2
 
 _DAY_MS: Final = 86_400_000
-#: 1970 began on a Thursday, three days into its week.
+#: January 1, 1970 was a Thursday, three days after Monday.
 _DAYS_SINCE_MONDAY: Final = 3
 
 
 class Retention(NamedTuple):
-    """The retention policy, which defines the points that must stay restorable."""
+    """The retention policy, which defines the restore points that must be preserved."""
 
-    #: Length of the window, ending now, in which every point must be restorable.
+    #: Length of the retention window. Every point within this many seconds of the present must be restorable.
     seconds: float
-    #: Number of daily base backups to keep from before the window. Days without a backup do not count.
+    #: Number of daily base backups to keep from before the retention window. Days without a backup are not counted.
     daily: int = 0
-    #: Number of weekly base backups to keep from before the window.
+    #: Number of weekly base backups to keep from before the retention window.
     weekly: int = 0
 
 
 def dispensable(contents: Contents, keep_from: Index) -> Contents:
-    """Return the objects that are not needed to restore every point from ``keep_from`` on.
+    """Return the objects that are not needed to restore to ``keep_from`` or any later point.
 
-    The newest segment is always kept, because an archiver compares it with its log before it continues.
+    The newest segment is always retained, because an archiver compares that segment with the log before resuming.
     """
     before = [each for each in contents.bases if each.index <= keep_from]
     if len(before) < BASES_KEPT:
@@ -51,7 +51,7 @@ def dispensable(contents: Contents, keep_from: Index) -> Contents:
 
 
 def long_term(times_ms: Mapping[BaseName, int], retention: Retention) -> tuple[BaseName, ...]:
-    """Select the daily and weekly base backups by their times. Days are in UTC, and weeks begin on Monday."""
+    """Select the daily and weekly base backups to retain. Days are in UTC, and weeks start on Monday."""
     days: dict[int, BaseName] = {}
     weeks: dict[int, BaseName] = {}
     for base in sorted(times_ms, reverse=True):

@@ -1,9 +1,9 @@
 """The format of an encrypted base backup.
 
-    slices of the checkpoint, each encrypted | index (MessagePack) | trailer (24 bytes)
+    individually encrypted checkpoint slices | index (MessagePack) | trailer (24 bytes)
 
-Slices can be decrypted one by one, so a reader does not need memory or disk for all of them. The index has the metadata
-for listing the archive without the key. The exact layout is in docs/internals/formats.md.
+Slices can be decrypted one at a time, so a reader never has to hold all of them in memory or on disk. The index
+contains the metadata needed to list the archive without the key. See docs/internals/formats.md for the exact layout.
 """
 
 from __future__ import annotations
@@ -20,13 +20,13 @@ from zetcd.errors import ArchiveMismatch, CorruptArchive
 from zetcd.messages.base import Message
 from zetcd.messages.codec import DECODE_ERRORS, decoder_of, encode
 
-#: The format version, which is raised whenever the format changes. Other versions are refused.
+#: The format version, which is incremented whenever the format changes. Files with any other version are rejected.
 FORMAT_VERSION: Final = 1
 MAGIC: Final = b"zetcdSEC"
 #: Number of checkpoint bytes in each slice except the last.
 SLICE_BYTES: Final = 4 * 1024 * 1024
 
-#: The trailer's fields: magic, version, size of the index, and checksum of the index.
+#: Trailer fields: magic, version, index size and index checksum.
 _TRAILER: Final = struct.Struct(">8sIII")
 _CRC: Final = struct.Struct(">I")
 TRAILER_BYTES: Final = _TRAILER.size + _CRC.size
@@ -50,7 +50,7 @@ _decode_index: Final = decoder_of(SealedIndex).decode
 def sealed(
     chunks: Iterable[bytes], seal: Cipher, cluster_id: int, revision: Revision
 ) -> Iterator[bytes]:
-    """Encrypt a checkpoint, and yield the bytes of the base backup."""
+    """Encrypt a checkpoint and yield the resulting base backup in chunks."""
     sizes: list[int] = []
     total, waiting = 0, bytearray()
     for chunk in chunks:
@@ -74,18 +74,18 @@ def index_bytes(trailer: bytes) -> int:
     """Return the size of the index that precedes a trailer.
 
     Raises:
-        CorruptArchive: the bytes are not a trailer.
-        ArchiveMismatch: another version of zetcd wrote it.
+        CorruptArchive: the trailer is invalid.
+        ArchiveMismatch: the file was written by an incompatible version of zetcd.
     """
     if len(trailer) != TRAILER_BYTES or trailer[: len(MAGIC)] != MAGIC:
-        raise CorruptArchive("the file does not end as an encrypted base backup does")
+        raise CorruptArchive("the file does not end with an encrypted base backup trailer")
     if _CRC.unpack_from(trailer, _TRAILER.size) != (google_crc32c.value(trailer[: _TRAILER.size]),):
-        raise CorruptArchive("the trailer fails its checksum")
+        raise CorruptArchive("the trailer checksum does not match")
     _, version, size, _ = _TRAILER.unpack_from(trailer)
     if version != FORMAT_VERSION:
         raise ArchiveMismatch(
-            f"format version {version} of encrypted base backups is not supported, this program reads "
-            f"version {FORMAT_VERSION}; use the version of zetcd that wrote it, or a later one"
+            f"encrypted base backup format version {version} is not supported (expected version "
+            f"{FORMAT_VERSION}); use the version of zetcd that wrote the backup, or a later one"
         )
     return int(size)
 
@@ -94,15 +94,15 @@ def decode_index(packed: bytes, trailer: bytes, cluster_id: int) -> SealedIndex:
     """Verify and decode the index of an encrypted base backup.
 
     Raises:
-        CorruptArchive: the index is damaged, or belongs to another cluster.
+        CorruptArchive: the index is damaged or belongs to another cluster.
     """
     _, _, _, crc = _TRAILER.unpack_from(trailer)
     if crc != google_crc32c.value(packed):
-        raise CorruptArchive("the index fails its checksum")
+        raise CorruptArchive("the index checksum does not match")
     try:
         index = _decode_index(packed)
     except DECODE_ERRORS as error:
-        raise CorruptArchive(f"the index does not decode: {error}") from None
+        raise CorruptArchive(f"cannot decode the index: {error}") from None
     if index.cluster_id != cluster_id or index.slice_bytes < 1:
         raise CorruptArchive(f"the file belongs to cluster {index.cluster_id:016x}")
     return index

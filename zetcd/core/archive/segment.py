@@ -1,9 +1,10 @@
-"""The format of an archive segment (`ArchiveSegment`), and the running digest over all entries.
+"""Defines the archive segment format (`ArchiveSegment`) and the running digest over all entries.
 
-    head (32 bytes) | description (MessagePack) | entries (MessagePack, deflated, perhaps encrypted)
+    header (32 bytes) | description (MessagePack) | entries (MessagePack, deflated, optionally encrypted)
 
-The first bytes hold everything but the entries. A segment that was truncated or altered is detected. Encrypted entries
-are stored in *parts*, so that segments can be joined without the key. The exact layout is in docs/internals/formats.md.
+All metadata is stored at the start of the segment, before the entries. Readers can detect whether a segment has been
+truncated or altered. Encrypted entries are stored in *parts*, so that segments can be joined without the key. See
+docs/internals/formats.md for the exact layout.
 """
 
 from __future__ import annotations
@@ -23,54 +24,55 @@ from zetcd.messages.base import Message
 from zetcd.messages.codec import DECODE_ERRORS, decoder_of, encode
 from zetcd.messages.raft import LogEntry
 
-#: The format version, which is raised whenever the format changes. Unknown versions are refused.
+#: The format version, which is incremented whenever the format changes. Unknown versions are rejected.
 FORMAT_VERSION: Final = 1
 #: Format version of a segment with encrypted entries.
 SEALED_VERSION: Final = 2
 MAGIC: Final = b"zetcdARC"
-#: The running digest before the first segment of a chain.
+#: The initial value of the running digest, before the first segment in a chain.
 DIGEST_AT_START: Final = bytes(32)
-#: A read of this size covers the head and description of almost every segment.
+#: Reading this many bytes is almost always enough to get a segment's header and description.
 DESCRIPTION_READ_BYTES: Final = 4096
 
-#: The head's fields: magic, version, size of the description, size of the entries, and their checksum.
+#: Header fields: magic, version, description size, and the size and checksum of the entries.
 _HEAD: Final = struct.Struct(">8sIIQI")
 _CRC: Final = struct.Struct(">I")
 HEAD_BYTES: Final = _HEAD.size + _CRC.size
-#: An entry's type, term and index, which are added to the running digest before its data.
+#: The encoding of an entry's type, term and index. These are hashed into the running digest before the entry's data.
 _ENTRY: Final = struct.Struct(">BQQ")
-#: The message for an attempt to read encrypted data without a key.
-NEEDS_KEY: Final = "the archive is encrypted: name the file with its secret key, --identity FILE"
-#: The deflate level, chosen for speed. The output is a third larger than at the highest level.
+#: The error message for an attempt to read encrypted data without a key.
+NEEDS_KEY: Final = "the archive is encrypted; specify the secret key file with --identity FILE"
+#: The deflate compression level, chosen for speed. The output is a third larger than at the highest level.
 _LEVEL: Final = 1
 
 
 class Timestamp(Message, frozen=True):
-    """The position of the log at a point in time."""
+    """Records the log position at a point in time."""
 
-    #: When a poll last found no entries beyond the previous timestamp, or 0 if the log had not been polled yet.
+    #: The time of the last poll that found no new entries since the previous timestamp, or 0 if the log had not been
+    #: polled yet.
     since_ms: int
-    #: Milliseconds since 1970 at which everything up to ``index`` had been committed.
+    #: The time by which all entries up to ``index`` had been committed, in milliseconds since 1970.
     wall_ms: int
     index: Index
-    #: Revision of the store at ``index``; 0 if unknown.
+    #: The store revision at ``index``, or 0 if unknown.
     revision: Revision = 0
 
 
 class SealedPart(Message, frozen=True):
-    """Entries that were deflated and encrypted together."""
+    """A group of entries that were compressed and encrypted together."""
 
     last: Index
     #: Running digest after the last entry.
     after: bytes
-    #: Size of the entries as they are stored.
+    #: Stored size of the entries.
     stored_bytes: int
     #: Size of the entries before compression.
     content_bytes: int
 
 
 class Description(Message, frozen=True):
-    """The metadata of a segment."""
+    """Metadata for an archive segment."""
 
     cluster_id: int
     first: Index
@@ -78,16 +80,16 @@ class Description(Message, frozen=True):
     #: Running digests before the first entry and after the last one.
     before: bytes
     after: bytes
-    #: The timestamps of the entries, ascending. Despite the name, they are unrelated to the marks that users create.
+    #: The entry timestamps, in ascending order. Despite the field name, these are unrelated to user-created marks.
     marks: tuple[Timestamp, ...]
-    #: Size in bytes of the entries before they were deflated.
+    #: Size of the entries before compression, in bytes.
     content_bytes: int
-    #: The encrypted parts in order; empty if the entries are unencrypted.
+    #: The encrypted parts, in order. Empty if the entries are not encrypted.
     parts: tuple[SealedPart, ...] = ()
 
     @property
     def name(self) -> SegmentName:
-        """The name that the segment must have."""
+        """The expected object name for this segment."""
         return SegmentName(
             self.first, self.last, short(self.before), short(self.after), bool(self.parts)
         )
@@ -108,7 +110,7 @@ _decode_entries: Final = decoder_of(tuple[LogEntry, ...]).decode
 
 
 def extended(digest: bytes, entries: Iterable[LogEntry]) -> bytes:
-    """Return the running digest after ``entries``. It does not depend on segment boundaries."""
+    """Return the running digest after ``entries``. The result does not depend on segment boundaries."""
     for entry in entries:
         head = _ENTRY.pack(entry.type, entry.term, entry.index)
         digest = hashlib.sha256(digest + head + entry.data).digest()
@@ -122,14 +124,14 @@ def encode_segment(
     timestamps: tuple[Timestamp, ...],
     seal: Cipher | None = None,
 ) -> tuple[Description, bytes]:
-    """Encode consecutive ``entries`` as a segment; return its description and its bytes.
+    """Encode consecutive ``entries`` as a segment, and return its description and contents.
 
     Args:
         cluster_id: the cluster that the log belongs to.
-        entries: at least one entry.
-        before: running digest before the first of them.
-        timestamps: the timestamps, ending with that of the last entry.
-        seal: encrypts the entries; None if they stay unencrypted.
+        entries: the entries to encode. Must not be empty.
+        before: the running digest before the first entry.
+        timestamps: the entry timestamps. The last one must refer to the last entry.
+        seal: a function that encrypts the entries, or None to leave them unencrypted.
     """
     content = encode(entries)
     after, size = extended(before, entries), len(content)
@@ -153,19 +155,21 @@ def assembled(description: Description, body: bytes) -> bytes:
 
 
 def description_end(beginning: bytes, name: SegmentName) -> int:
-    """Return the combined size of a segment's head and description, given at least its first `HEAD_BYTES`.
+    """Return the combined size of a segment's header and description.
+
+    ``beginning`` must contain at least the first `HEAD_BYTES` bytes of the segment.
 
     Raises:
-        CorruptArchive: the bytes are not a segment.
-        ArchiveMismatch: another version of zetcd wrote it.
+        CorruptArchive: the data does not start with a segment header.
+        ArchiveMismatch: the segment was written by an incompatible version of zetcd.
     """
     if len(beginning) < HEAD_BYTES or beginning[: len(MAGIC)] != MAGIC:
-        raise CorruptArchive(f"{name} does not begin as an archive segment does")
+        raise CorruptArchive(f"{name} does not start with an archive segment header")
     _, version, description_bytes, _, _ = _HEAD.unpack_from(beginning)
     if version not in {FORMAT_VERSION, SEALED_VERSION}:
         raise ArchiveMismatch(
-            f"{name}: archive format version {version} is not supported, this program reads versions "
-            f"{FORMAT_VERSION} and {SEALED_VERSION}; use the version of zetcd that wrote it, or a later one"
+            f"{name}: archive format version {version} is not supported (expected version {FORMAT_VERSION} or "
+            f"{SEALED_VERSION}); use the version of zetcd that wrote the segment, or a later one"
         )
     return HEAD_BYTES + int(description_bytes)
 
@@ -174,58 +178,57 @@ def decode_description(beginning: bytes, name: SegmentName, cluster_id: int) -> 
     """Decode a segment's description from its first `description_end` bytes.
 
     Raises:
-        CorruptArchive: the segment is damaged, or does not match its name.
-        ArchiveMismatch: another version of zetcd wrote it.
+        CorruptArchive: the segment is damaged or does not match its name.
+        ArchiveMismatch: the segment was written by an incompatible version of zetcd.
     """
     end = description_end(beginning, name)
     packed = beginning[HEAD_BYTES:end]
     (crc,) = _CRC.unpack_from(beginning, _HEAD.size)
     if crc != google_crc32c.value(beginning[: _HEAD.size] + packed):
-        raise CorruptArchive(f"{name}: the description fails its checksum")
+        raise CorruptArchive(f"{name}: the description checksum does not match")
     try:
         description = _decode_description(packed)
     except DECODE_ERRORS as error:
-        raise CorruptArchive(f"{name}: the description does not decode: {error}") from None
+        raise CorruptArchive(f"{name}: cannot decode the description: {error}") from None
     if description.name != name or description.cluster_id != cluster_id:
         raise CorruptArchive(
-            f"{name} was renamed: it contains {description.name} of cluster {description.cluster_id:016x}"
+            f"{name} was renamed: its contents identify it as {description.name} from cluster "
+            f"{description.cluster_id:016x}"
         )
     return description
 
 
 def decode_body(content: bytes, name: SegmentName, cluster_id: int) -> tuple[Description, bytes]:
-    """Return a segment's description, and its entries as they are stored.
+    """Return a segment's description and its raw, undecoded entries.
 
     Raises:
         CorruptArchive: the segment is damaged or truncated.
-        ArchiveMismatch: another version of zetcd wrote it.
+        ArchiveMismatch: the segment was written by an incompatible version of zetcd.
     """
     description = decode_description(content, name, cluster_id)
     _, _, _, body_bytes, crc = _HEAD.unpack_from(content)
     body = content[description_end(content, name) :]
     if len(body) != body_bytes:
-        raise CorruptArchive(
-            f"{name}: only {len(body)} of {body_bytes} bytes of entries are present"
-        )
+        raise CorruptArchive(f"{name}: expected {body_bytes} bytes of entries, found {len(body)}")
     if google_crc32c.value(body) != crc:
-        raise CorruptArchive(f"{name}: the entries fail their checksum")
+        raise CorruptArchive(f"{name}: the entries do not match their checksum")
     return description, body
 
 
 def decode_segment(
     content: bytes, name: SegmentName, cluster_id: int, unseal: Cipher | None = None
 ) -> ArchiveSegment:
-    """Decode a segment, and verify its checksums and its digest.
+    """Decode a segment and verify its checksums and digest.
 
     Args:
         content: the whole segment.
         name: the segment's object name.
         cluster_id: the expected cluster id.
-        unseal: decrypts the entries; None if there is no key.
+        unseal: a function that decrypts the entries, or None if no key is available.
 
     Raises:
         CorruptArchive: the segment is damaged or truncated.
-        ArchiveMismatch: another version of zetcd wrote it, or its key is needed.
+        ArchiveMismatch: the segment was written by an incompatible version of zetcd, or its decryption key is missing.
     """
     description, body = decode_body(content, name, cluster_id)
     if description.parts:
@@ -238,7 +241,7 @@ def decode_segment(
     if not are_consecutive or len(entries) != description.last - description.first + 1:
         raise CorruptArchive(f"{name}: the entries do not match the file name")
     if extended(description.before, entries) != description.after:
-        raise CorruptArchive(f"{name}: the entries fail their digest")
+        raise CorruptArchive(f"{name}: the entries do not match their digest")
     return ArchiveSegment(description, entries)
 
 
@@ -255,7 +258,7 @@ def _unsealed(
 
 
 def _inflated(body: bytes, content_bytes: int, name: SegmentName) -> tuple[LogEntry, ...]:
-    """Decompress the entries, up to the size that the description states."""
+    """Decompress the entries, limiting the output to the size given in the description."""
     inflater = zlib.decompressobj()
     try:
         content = inflater.decompress(body, content_bytes + 1)
@@ -263,4 +266,4 @@ def _inflated(body: bytes, content_bytes: int, name: SegmentName) -> tuple[LogEn
             raise CorruptArchive(f"{name}: the entries have the wrong size")
         return _decode_entries(content)
     except (zlib.error, *DECODE_ERRORS) as error:
-        raise CorruptArchive(f"{name}: the entries do not decode: {error}") from None
+        raise CorruptArchive(f"{name}: cannot decode the entries: {error}") from None

@@ -1,4 +1,4 @@
-"""Times as they are stored and printed: RFC 3339, always with a zone."""
+"""Parses and formats times for storage and display, using RFC 3339 with a mandatory time zone."""
 
 from __future__ import annotations
 
@@ -7,14 +7,16 @@ from typing import Final
 
 from zetcd.errors import InvalidArgument
 
-_LIMIT: Final = "a time with its zone, such as 2026-12-22T10:00:00Z or 2026-12-22T11:00:00+01:00"
+_LIMIT: Final = (
+    "a timestamp with a time zone, such as 2026-12-22T10:00:00Z or 2026-12-22T11:00:00+01:00"
+)
 
 
 def parse_time(text: str, field: str) -> int:
     """Parse an RFC 3339 time into milliseconds since 1970.
 
     Raises:
-        InvalidArgument: the text is not a time, or has no zone.
+        InvalidArgument: the text is not a valid timestamp or has no time zone.
     """
     try:
         parsed = datetime.fromisoformat(text)
@@ -26,12 +28,12 @@ def parse_time(text: str, field: str) -> int:
 
 
 def time_text(wall_ms: int) -> str:
-    """Return a time in UTC, in whole seconds, as `parse_time` reads it."""
+    """Format a time in UTC, truncated to whole seconds, in a form that `parse_time` accepts."""
     shown = datetime.fromtimestamp(wall_ms // 1000, UTC).replace(tzinfo=None)
     return f"{shown.isoformat()}Z"
 
 
 def exact_time_text(wall_ms: int) -> str:
-    """Return a time as `time_text` does, but with milliseconds if it has any."""
+    """Like `time_text`, but include the milliseconds if they are nonzero."""
     text = time_text(wall_ms)
     return f"{text[:-1]}.{wall_ms % 1000:03}Z" if wall_ms % 1000 else text

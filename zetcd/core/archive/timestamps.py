@@ -1,9 +1,9 @@
-"""Records the position of the log each time that the archiver polls it.
+"""Records the log position each time the archiver polls the log.
 
-A timestamp is never earlier than the one before it, even if the clock is set back.
+Timestamps never go backward, even if the clock is set back.
 
-A member that is down, cut off or catching up has an old log. Polling that log shows nothing about the cluster, so the
-next timestamps also record when the log was last known to be up to date.
+If a member is down, partitioned or catching up, its log lags behind, so polling it reveals nothing about the current
+state of the cluster. For this reason, subsequent timestamps also record when the log was last known to be up to date.
 """
 
 from __future__ import annotations
@@ -16,32 +16,33 @@ from msgspec.structs import replace
 from zetcd.common.scalars import Index, Revision, Term
 from zetcd.core.archive.segment import Timestamp
 
-#: A member that has reconnected to its leader starts to receive the missed entries within this time.
+#: After reconnecting to the leader, a member is expected to start receiving missed entries within this time.
 _CATCH_UP_MS_MIN: Final = 2000
-#: Upper limit of the estimated catch-up time. Under load, the estimate equals the time spent without a leader.
+#: Upper bound on the estimated catch-up time. Under load, a member is assumed to take as long to catch up as it spent
+#: without a leader.
 _CATCH_UP_MS_MAX: Final = 600_000
 
 
 @dataclass(frozen=True, slots=True)
 class Applied:
-    """The applied position of a member's store."""
+    """The last log position applied to a member's store."""
 
     index: Index
     revision: Revision
-    #: Term of the entry at ``index``; 0 if unknown.
+    #: Term of the entry at ``index``, or 0 if unknown.
     term: Term = 0
 
 
 class PendingTimestamps:
-    """Timestamps that are not in a segment yet."""
+    """Timestamps that have not been written to a segment yet."""
 
     def __init__(self, last: Timestamp | None = None) -> None:
-        """Continue after ``last``, the newest timestamp of the archive."""
+        """Resume from ``last``, the newest timestamp in the archive."""
         self._index: Index = 0 if last is None else last.index
         self._wall_ms = 0 if last is None else last.wall_ms
-        #: When the log was last known to be up to date, or 0 if it has not been since the start.
+        #: The last time the log was known to be up to date, or 0 if that has not happened since startup.
         self._seen_ms = 0
-        #: When the member was last seen without a leader; None if it has caught up since.
+        #: The last time the member was seen without a leader, or None if it has since caught up.
         self._away_ms: int | None = None
         self._pending: list[Timestamp] = []
 
@@ -53,7 +54,7 @@ class PendingTimestamps:
         *,
         has_leader: bool = True,
     ) -> None:
-        """Record the position of the log at one poll."""
+        """Record the log position observed by a poll."""
         before_ms, is_idle = self._wall_ms, committed <= self._index
         self._wall_ms = max(self._wall_ms, wall_ms)
         if applied is not None and self._index < applied.index < committed:
@@ -61,7 +62,7 @@ class PendingTimestamps:
         if committed > self._index:
             self._add(committed, 0)
         if applied is not None and self._pending and self._pending[-1].index == applied.index:
-            # The store reports the revision a moment after the log has the entry.
+            # The store reports an entry's revision shortly after the entry appears in the log.
             self._pending[-1] = replace(self._pending[-1], revision=applied.revision)
         if not has_leader:
             self._away_ms = self._wall_ms
@@ -80,10 +81,13 @@ class PendingTimestamps:
         self._index = index
 
     def up_to(self, last: Index) -> tuple[Timestamp, ...]:
-        """Return the timestamps for a segment that ends at index ``last``. `note` must already have seen that index."""
+        """Return the timestamps for a segment that ends at index ``last``.
+
+        `note` must already have been called with that index or a later one.
+        """
         timestamps = [each for each in self._pending if each.index <= last]
         if not timestamps or timestamps[-1].index < last:
-            # The time at which a later entry was seen also applies to this one.
+            # Reuse a later entry's timestamp, because this entry had also been committed by then.
             timestamps.append(replace(self._pending[len(timestamps)], index=last, revision=0))
         return tuple(timestamps)
 

@@ -1,22 +1,24 @@
-"""Users, roles, permissions and limits. This package is pure, and reads stored data through `Records`.
+"""Users, roles, permissions and limits.
+
+This package has no side effects and reads stored data through `Records`.
 
 How it works
-    A user has roles, a role has permissions, a permission allows reading or writing a key or range. All of a user's
-    ranges are merged, separately for reading and for writing: [a, c) and [c, e) together allow [a, e). The
-    role ``root`` allows everything.
+    Users have roles, roles have permissions, and each permission grants read or write access to a key or range. A
+    user's ranges are merged, separately for reads and writes, so [a, c) and [c, e) together grant access to [a, e). The
+    ``root`` role grants full access.
 
-    `RULES` lists the permission that each type of request requires. A type that is missing there is refused to
-    everybody, so a new request cannot be forgotten. `Permissions` authorizes a request against the records of one
-    transaction. A read is authorized in the transaction that reads, and writes are authorized when their log entries
-    are applied. A decision therefore never rests on outdated permissions.
+    `RULES` lists the permission required by each request type. Unlisted types are always denied, so a new request type
+    cannot be left unprotected by accident. `Permissions` authorizes a request against the records visible to one
+    transaction. Reads are authorized in the transaction that serves them, and writes are authorized when their log
+    entries are applied, so decisions are never based on outdated permissions.
 
-    Worked example: the role ``r`` may read and write [/r/, /r0), and the user ``al`` has it.
+    For example, suppose the user ``al`` has the role ``r``, which grants read and write access to [/r/, /r0).
 
-        get /r/1 by al                      passes
-        get [/r/, /s) by al                 PermissionDenied: beyond the range
-        txn with a put of /x in its else    PermissionDenied, whichever branch would be taken
-        get /r/1 by nobody                  UserEmpty
-        get /r/1 by al, whose password was changed after the last log-in    AuthOldRevision
+        get /r/1 as al                      allowed
+        get [/r/, /s) as al                 PermissionDenied: extends beyond the granted range
+        txn that puts /x in its else branch PermissionDenied, regardless of which branch would run
+        get /r/1 without logging in         UserEmpty
+        get /r/1 as al, whose password has changed since the last login    AuthOldRevision
 
 Limits
     As in etcd, there are no groups, no deny rules, and no permissions on leases or members.

@@ -1,6 +1,7 @@
 """The permission checks for each kind of request. `zetcd.core.auth.rules` maps requests to checks.
 
-A check either returns or raises `PermissionDenied`. Administrators skip the checks.
+A check returns normally if the request is allowed, and raises `PermissionDenied` otherwise. Administrators bypass all
+checks.
 """
 
 from __future__ import annotations
@@ -26,22 +27,22 @@ from zetcd.messages.kv import (
 from zetcd.messages.lease import LeaseKeepAliveRequest, LeaseRevokeRequest, LeaseTimeToLiveRequest
 from zetcd.messages.watch import WatchCreateRequest
 
-#: Returns the keys that are attached to a lease; none if the lease does not exist.
+#: A function that returns the keys attached to a lease. The result is empty if the lease does not exist.
 KeysOfLease: TypeAlias = Callable[[LeaseID], Iterable[bytes]]
 #: A function that checks a request against a user's permissions.
 Check: TypeAlias = Callable[[Grants, Message, KeysOfLease], None]
 
 
 def anybody(grants: Grants, request: Message, keys_of_lease: KeysOfLease) -> None:
-    """Allow anybody, even without a login."""
+    """Allow any caller, even an unauthenticated one."""
 
 
 def any_user(grants: Grants, request: Message, keys_of_lease: KeysOfLease) -> None:
-    """Allow any user who has logged in."""
+    """Allow any authenticated user."""
 
 
 def admin(grants: Grants, request: Message, keys_of_lease: KeysOfLease) -> None:
-    """Require the role ``root``."""
+    """Require the ``root`` role."""
     grants.demand_admin()
 
 
@@ -52,7 +53,7 @@ def read_range(grants: Grants, request: Message, keys_of_lease: KeysOfLease) -> 
 
 
 def list_children(grants: Grants, request: Message, keys_of_lease: KeysOfLease) -> None:
-    """Require permission to read at least one key with the prefix."""
+    """Require permission to read at least one key under the prefix."""
     prefix = cast(ChildrenRequest | SizesRequest | SearchRequest, request).prefix
     for start, end in grants.readable():
         if start.startswith(prefix) or (start < prefix and (end is None or prefix < end)):
@@ -66,7 +67,10 @@ def read_history(grants: Grants, request: Message, keys_of_lease: KeysOfLease) -
 
 
 def put(grants: Grants, request: Message, keys_of_lease: KeysOfLease) -> None:
-    """Require write permission for the key and all keys of its lease, and read permission for ``prev_kv``."""
+    """Require write permission for the key and for every key attached to the given lease.
+
+    If ``prev_kv`` is set, also require permission to read the key.
+    """
     wanted = cast(PutRequest, request)
     grants.demand_write(wanted.key)
     if wanted.prev_kv:
@@ -76,7 +80,7 @@ def put(grants: Grants, request: Message, keys_of_lease: KeysOfLease) -> None:
 
 
 def put_ttl(grants: Grants, request: Message, keys_of_lease: KeysOfLease) -> None:
-    """Require the same permissions as for a put of the key. The lease is new, so it needs no check."""
+    """Require the same permissions as a regular put. The lease is new, so it does not need to be checked."""
     wanted = cast(PutTTLRequest, request)
     grants.demand_write(wanted.key)
     if wanted.prev_kv:
@@ -92,7 +96,7 @@ def delete_range(grants: Grants, request: Message, keys_of_lease: KeysOfLease) -
 
 
 def txn(grants: Grants, request: Message, keys_of_lease: KeysOfLease) -> None:
-    """Require the permissions for the compares and for both branches, at every level of nesting."""
+    """Check permissions for the comparisons and both branches, including any nested transactions."""
     left = [cast(TxnRequest, request)]
     while left:
         each = left.pop()
@@ -110,13 +114,16 @@ def txn(grants: Grants, request: Message, keys_of_lease: KeysOfLease) -> None:
 
 
 def end_or_renew_lease(grants: Grants, request: Message, keys_of_lease: KeysOfLease) -> None:
-    """Require permission to write every key of the lease, because the request deletes or preserves them."""
+    """Require write permission for every key attached to the lease.
+
+    Revoking the lease deletes those keys, and renewing it keeps them alive.
+    """
     wanted = cast(LeaseRevokeRequest | LeaseKeepAliveRequest, request)
     _write_keys(grants, wanted.id, keys_of_lease)
 
 
 def time_to_live(grants: Grants, request: Message, keys_of_lease: KeysOfLease) -> None:
-    """Require permission to read every key of the lease, if they are asked for."""
+    """If the lease's attached keys are requested, require permission to read all of them."""
     wanted = cast(LeaseTimeToLiveRequest, request)
     if wanted.keys:
         for key in keys_of_lease(wanted.id):
@@ -133,13 +140,13 @@ def watch(grants: Grants, request: Message, keys_of_lease: KeysOfLease) -> None:
 
 
 def alarm(grants: Grants, request: Message, keys_of_lease: KeysOfLease) -> None:
-    """Require the role ``root``, unless alarms are only listed."""
+    """Require the ``root`` role, unless the request only lists alarms."""
     if cast(AlarmRequest, request).action != AlarmAction.GET:
         grants.demand_admin()
 
 
 def get_user(grants: Grants, request: Message, keys_of_lease: KeysOfLease) -> None:
-    """Require that the request names the calling user."""
+    """Require that the requested user is the caller."""
     if cast(UserGetRequest, request).name != grants.name:
         raise PermissionDenied
 

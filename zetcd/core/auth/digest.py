@@ -1,4 +1,4 @@
-"""A checksum of all users, roles and limits. It is equal on all members that have the same ones."""
+"""A checksum of all users, roles and limits. Members with the same auth data compute the same checksum."""
 
 from __future__ import annotations
 
@@ -16,12 +16,14 @@ _encode: Final = msgspec.msgpack.Encoder().encode
 
 
 def digest(records: Records) -> int:
-    """Return the CRC-32C of everything that changes with the auth revision."""
+    """Return the CRC-32C of all data covered by the auth revision."""
     return next(crc for crc in digest_steps(lambda: records) if crc is not None)
 
 
 def digest_steps(current: Callable[[], Records]) -> Iterator[int | None]:
-    """Yield None after each slice, and finally the `digest`. ``current`` returns the records for each step.
+    """Compute the `digest` incrementally, yielding None after each slice and the result at the end.
+
+    ``current`` is called at each step to get the records.
 
     The fields are listed explicitly, so that fields added by a later version do not change the digest.
     """
@@ -45,13 +47,16 @@ class Digesting:
     """The digest of one auth revision, computed over several transactions."""
 
     def __init__(self, records: Records) -> None:
-        """Begin at the revision of ``records``."""
+        """Start computing the digest at the current auth revision of ``records``."""
         self._records = records
         self._revision = records.state().revision
         self._steps = digest_steps(lambda: self._records)
 
     def step(self, records: Records) -> tuple[int, int] | None:
-        """Process one slice. At the end, return the digest and revision, or (0, 0) if the records have changed."""
+        """Process one slice, and return the digest and auth revision once all slices are done.
+
+        Return (0, 0) if the records have changed since the computation started.
+        """
         if records.state().revision != self._revision:
             return 0, 0
         self._records = records

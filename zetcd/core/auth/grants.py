@@ -1,4 +1,4 @@
-"""The permissions of one user, merged from all of the user's roles."""
+"""Computes a user's effective permissions by merging all of the user's roles."""
 
 from __future__ import annotations
 
@@ -9,20 +9,20 @@ from zetcd.core.auth.ranges import Ranges
 from zetcd.errors import PermissionDenied
 from zetcd.messages.auth import PermissionType, Role, User
 
-#: The administrator role. It allows everything, regardless of any permissions that are stored for it.
+#: The administrator role. It grants full access, regardless of any permissions stored for it.
 ROOT: Final = "root"
 
 
 class Grants:
-    """The permissions of one user."""
+    """A user's effective permissions."""
 
     __slots__ = ("_reads", "_writes", "is_admin", "name", "roles", "since")
 
     def __init__(self, user: User, roles: Sequence[Role]) -> None:
-        """Merge the permissions of ``roles``, which are the existing roles of ``user``."""
+        """Merge the permissions from ``roles``, the roles granted to ``user`` (excluding nonexistent ones)."""
         self.name = user.name
         self.roles = user.roles
-        #: Credentials from before this auth revision are void.
+        #: Credentials issued before this auth revision are invalid.
         self.since = user.since
         self.is_admin = ROOT in user.roles
         permissions = [each for role in roles for each in role.permissions]
@@ -34,18 +34,18 @@ class Grants:
         )
 
     def readable(self) -> list[tuple[bytes, bytes | None]]:
-        """Return the bounds of each readable range, ascending. An end of None means that it is unbounded."""
+        """Return the bounds of each readable range in ascending order. The end is None for an unbounded range."""
         return [(b"\0", None)] if self.is_admin else self._reads.bounds()
 
     def writable(self) -> list[tuple[bytes, bytes | None]]:
-        """Return the bounds of each writable range, ascending. An end of None means that it is unbounded."""
+        """Return the bounds of each writable range in ascending order. The end is None for an unbounded range."""
         return [(b"\0", None)] if self.is_admin else self._writes.bounds()
 
     def demand_admin(self) -> None:
-        """Require the role ``root``.
+        """Require the ``root`` role.
 
         Raises:
-            PermissionDenied: the user lacks the role.
+            PermissionDenied: the user does not have the role.
         """
         if not self.is_admin:
             raise PermissionDenied
@@ -54,16 +54,16 @@ class Grants:
         """Require permission to read a range.
 
         Raises:
-            PermissionDenied: the user lacks the permission.
+            PermissionDenied: the user is not allowed to read the range.
         """
         if not self.is_admin and not self._reads.covers(key, range_end):
             raise PermissionDenied
 
     def demand_write(self, key: bytes, range_end: bytes = b"") -> None:
-        """Require permission to write a range.
+        """Require permission to write to a range.
 
         Raises:
-            PermissionDenied: the user lacks the permission.
+            PermissionDenied: the user is not allowed to write to the range.
         """
         if not self.is_admin and not self._writes.covers(key, range_end):
             raise PermissionDenied

@@ -1,4 +1,4 @@
-"""Makes and checks the claims of JSON web tokens; signatures are checked by the caller."""
+"""Builds and validates JSON Web Token claims. The caller is responsible for verifying signatures."""
 
 from __future__ import annotations
 
@@ -14,14 +14,14 @@ _REVISION_MAX: Final = 2**63 - 1
 
 
 class _Claims(msgspec.Struct, omit_defaults=True):
-    """The claims that are checked; others do not matter."""
+    """The JWT claims that are validated. All other claims are ignored."""
 
     username: str
-    #: The auth revision. It may be a float, because Go and JavaScript treat 7.0 as 7.
+    #: The auth revision. Floats are accepted because Go and JavaScript treat 7.0 and 7 as the same number.
     revision: int | float
     exp: int | float | None = None
     nbf: int | float | None = None
-    #: These claims may have any type, because they are ignored unless the options name them.
+    #: These claims may have any type, because they are ignored unless an audience or issuer is configured.
     aud: object = None
     iss: object = None
 
@@ -31,14 +31,14 @@ _MALFORMED: Final = (ValueError, RecursionError, msgspec.MsgspecError)
 
 
 def claims_for(user: str, auth_revision: int, options: JwtOptions, now: int) -> bytes:
-    """Return the claims of a new token; ``now`` is Unix seconds."""
+    """Return the claims for a new token. ``now`` is a Unix time in seconds."""
     claims = _Claims(user, auth_revision, now + int(options.ttl_seconds))
     claims.aud, claims.iss = options.audience or None, options.issuer or None
     return msgspec.json.encode(claims)
 
 
 def user_in(packed: bytes) -> str:
-    """Return the user named in the claims without validating them, or "" if they are malformed."""
+    """Return the user name from the claims without validating them, or "" if they are malformed."""
     try:
         return _DECODER.decode(packed).username
     except _MALFORMED:
@@ -46,10 +46,10 @@ def user_in(packed: bytes) -> str:
 
 
 def check_claims(packed: bytes, options: JwtOptions, now: int) -> tuple[Caller, float]:
-    """Validate signed claims, and return their caller and their expiry time.
+    """Validate the claims of a signed token, and return the caller and the expiration time.
 
     Raises:
-        InvalidAuthToken: with the reason.
+        InvalidAuthToken: the claims are invalid. The message gives the reason.
     """
     try:
         claims = _DECODER.decode(packed)
@@ -65,7 +65,7 @@ def check_claims(packed: bytes, options: JwtOptions, now: int) -> tuple[Caller, 
         raise InvalidAuthToken("it is not valid yet")
     audiences = claims.aud if isinstance(claims.aud, list) else [claims.aud]
     if options.audience and options.audience not in audiences:
-        raise InvalidAuthToken("it is for another audience")
+        raise InvalidAuthToken("it was issued for a different audience")
     if options.issuer and options.issuer != claims.iss:
-        raise InvalidAuthToken("it is from another issuer")
+        raise InvalidAuthToken("it is from a different issuer")
     return Caller(claims.username, int(revision)), min(expires_at, _REVISION_MAX)

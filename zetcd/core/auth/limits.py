@@ -1,7 +1,7 @@
-"""Validates, sets and removes the limits of users and prefixes.
+"""Validates, sets and removes per-user and per-prefix limits.
 
-Users and prefixes have the same limits, except that a prefix has no leases, connections or budget.
-Keys have no owner. The keys of a user are those that the user's roles may write.
+Users and prefixes support the same limits, except that lease limits, connection limits and budgets apply only to users.
+Keys do not have owners, so a user's usage includes every key that the user's roles grant write access to.
 """
 
 from __future__ import annotations
@@ -22,11 +22,11 @@ from zetcd.messages.limits import (
     LimitSetRequest,
 )
 
-#: Maximum number of limits. Every member keeps all of them in memory.
+#: Maximum number of limits that can be defined. Every member keeps all of them in memory.
 LIMITS_MAX: Final = 1_000
-#: Maximum length of a prefix. The index replaces the rest of a longer key with a hash.
+#: Maximum length of a prefix. In the index, the part of a key beyond this length is replaced with a hash.
 PREFIX_BYTES_MAX: Final = 470
-#: Maximum value of a limit, chosen so that sums fit into 64 bits.
+#: Maximum value of a limit, chosen so that sums fit in 64 bits.
 NUMBER_MAX: Final = 2**62
 
 _USER_NUMBERS: Final = ("leases", "request_keys", "response_bytes", "connections")
@@ -34,22 +34,22 @@ _NUMBERS: Final = ("keys", "requests", "stored_bytes", "watches", "write_rate", 
 
 
 def has_budget(limit: Limit) -> bool:
-    """Whether a limit needs version 3 of the log."""
+    """Return whether a limit requires log version 3."""
     return bool(limit.request_keys or limit.response_bytes or limit.connections)
 
 
 def is_extended(limit: Limit) -> bool:
-    """Whether a limit needs version 2 of the log."""
+    """Return whether a limit requires log version 2."""
     return bool(limit.write_rate or (limit.user and (limit.keys or limit.stored_bytes)))
 
 
 def limit_of(request: LimitSetRequest) -> Limit:
     """Return the limit that a log entry sets.
 
-    Fields that are newer than the request's type are ignored, so that every release gets the same result.
+    Fields that were introduced after the request type are ignored, so that every release computes the same result.
 
     Raises:
-        InvalidArgument: a member of an earlier release proposed a limit on a user's keys or bytes.
+        InvalidArgument: a member running an earlier release proposed a per-user limit on keys or bytes.
     """
     if type(request) is BudgetLimitSetRequest:
         return request.limit
@@ -58,12 +58,14 @@ def limit_of(request: LimitSetRequest) -> Limit:
         return limit
     limit = replace(limit, write_rate=0)
     if is_extended(limit):
-        raise InvalidArgument("the member that was asked cannot limit the keys or bytes of a user")
+        raise InvalidArgument(
+            "the member that received this request does not support per-user limits on keys or bytes"
+        )
     return limit
 
 
 def writable_ranges(records: Records, name: str) -> list[tuple[bytes, bytes | None]]:
-    """Return the ranges that a user may write. The keys in them count towards the user's limits."""
+    """Return the ranges that a user can write to. Keys in these ranges count toward the user's limits."""
     user = records.user(name)
     if user is None:
         return []
@@ -72,13 +74,13 @@ def writable_ranges(records: Records, name: str) -> list[tuple[bytes, bytes | No
 
 
 def set_limit(records: WritableRecords, limit: Limit) -> Limit | None:
-    """Set a limit, replacing any earlier one. A limit whose values are all 0 removes the earlier one.
+    """Set a limit, replacing any existing one. If all of its values are 0, remove the limit instead.
 
     Returns:
-        The earlier limit; None if there was none.
+        The previous limit, or None if there was none.
 
     Raises:
-        InvalidArgument: names the field that is wrong.
+        InvalidArgument: the limit is invalid. The error identifies the offending field.
         UserNotFound: there is no such user.
     """
     is_removal = check_limit(limit)
@@ -91,7 +93,7 @@ def set_limit(records: WritableRecords, limit: Limit) -> Limit | None:
     if limit.user and records.user(limit.user) is None:
         raise UserNotFound
     if before is None and sum(1 for _ in records.limits()) >= LIMITS_MAX:
-        raise InvalidArgument(f"there are {LIMITS_MAX} limits already, which is the maximum")
+        raise InvalidArgument(f"the maximum of {LIMITS_MAX} limits has been reached")
     if limit != before:
         records.save_limit(limit)
         step(records)
@@ -104,13 +106,13 @@ def holder_of(limit: Limit) -> Holder:
 
 
 def check_limit(limit: Limit) -> bool:
-    """Validate a limit; return whether all of its values are 0.
+    """Validate a limit and return whether all of its values are 0.
 
     Raises:
-        InvalidArgument: names the field that is wrong.
+        InvalidArgument: the limit is invalid. The error identifies the offending field.
     """
     if bool(limit.user) is bool(limit.prefix):
-        raise InvalidArgument("a limit is either for a user or for a prefix")
+        raise InvalidArgument("a limit must specify either a user or a prefix, but not both")
     if len(limit.prefix) > PREFIX_BYTES_MAX:
         raise InvalidArgument(
             field="prefix", value=f"{len(limit.prefix)} bytes", limit=f"at most {PREFIX_BYTES_MAX}"
@@ -121,6 +123,6 @@ def check_limit(limit: Limit) -> bool:
             raise InvalidArgument(field=name, value=number, limit=f"in 0..{NUMBER_MAX}")
         if number and limit.prefix and name in _USER_NUMBERS:
             raise InvalidArgument(
-                field=name, value=number, limit="given for a user, not for a prefix"
+                field=name, value=number, limit="set for a user, not for a prefix"
             )
     return not any(numbers.values())

@@ -1,8 +1,9 @@
 """Schedules bcrypt password checks, each of which takes tens of milliseconds of CPU time.
 
-Addresses take turns, and so do the users of one address. So a client that guesses passwords delays another client's
-login by one check, and cannot lock a user out. New passwords go first, because admins set them. The many clients of one
-user send the same password, which is checked once for all of them.
+Client addresses are served round-robin, as are the users at each address. As a result, a client that is guessing
+passwords delays another client's login by only one check, and cannot lock a user out. Hashing new passwords takes
+priority, because those requests come from administrators. When many clients log in with the same user name and
+password, they share a single check.
 """
 
 from __future__ import annotations
@@ -12,24 +13,24 @@ from typing import Final, Generic, TypeVar
 
 from zetcd.messages.node import PasswordCheck, PasswordHash
 
-#: The type of a sender: a gateway's address, which is opaque here.
+#: The sender type. In practice this is a gateway address, but the queue treats it as opaque.
 S = TypeVar("S")
 
 #: Maximum number of distinct password checks in the queue.
 CHECKS_MAX: Final = 4096
-#: Maximum number of distinct password checks for one user from one address.
+#: Maximum number of distinct password checks that can be queued per user and client address.
 CHECKS_OF_USER_MAX: Final = 4
-#: Maximum number of logins that wait for one check.
+#: Maximum number of logins that can share a single password check.
 SHARING_MAX: Final = 20_000
-#: Maximum number of new passwords that wait at a time.
+#: Maximum number of new passwords waiting to be hashed.
 HASHES_MAX: Final = 4096
 
-#: Name, password and hash.
+#: A tuple of user name, password and password hash.
 _Check = tuple[str, str, bytes]
 
 
 class _Client:
-    """The checks from one address, by user, in the order of their turns."""
+    """The pending checks from one address, grouped by user in round-robin order."""
 
     def __init__(self) -> None:
         self.users: dict[str, deque[_Check]] = {}
@@ -37,11 +38,11 @@ class _Client:
 
 
 class PasswordQueue(Generic[S]):
-    """The password checks and hashes that wait for a worker."""
+    """A queue of password checks and hash requests that are waiting for a worker."""
 
     def __init__(self) -> None:
         self._checks: dict[_Check, list[tuple[S, PasswordCheck]]] = {}
-        #: The waiting clients by address, in the order of their turns.
+        #: The waiting clients, keyed by address, in round-robin order.
         self._clients: dict[str, _Client] = {}
         self._hashes: deque[tuple[S, PasswordHash]] = deque()
 
@@ -52,9 +53,9 @@ class PasswordQueue(Generic[S]):
     def add(
         self, sender: S, question: PasswordCheck | PasswordHash
     ) -> list[tuple[S, PasswordCheck | PasswordHash]]:
-        """Queue a request, and return any requests that are refused because the queue is full.
+        """Enqueue a request, and return any requests that were rejected because the queue is full.
 
-        If the queue is full, one check is dropped from the address that has the most.
+        If the queue is full, one check is dropped from the address with the most pending checks.
         """
         if isinstance(question, PasswordHash):
             if len(self._hashes) >= HASHES_MAX:
@@ -88,7 +89,7 @@ class PasswordQueue(Generic[S]):
         return [*self._checks.pop(check)]
 
     def take(self) -> list[tuple[S, PasswordCheck | PasswordHash]]:
-        """Dequeue the next group of requests that share one bcrypt computation, or return [] if the queue is empty."""
+        """Dequeue the next group of requests that share a bcrypt computation, or return [] if there is none."""
         if self._hashes:
             return [self._hashes.popleft()]
         if not self._clients:

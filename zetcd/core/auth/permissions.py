@@ -1,4 +1,4 @@
-"""Authorizes a request: finds the caller's permissions, and checks the request against them."""
+"""Authorizes requests by checking them against the caller's permissions."""
 
 from __future__ import annotations
 
@@ -16,33 +16,36 @@ from zetcd.messages.limits import Limit
 
 
 class Records(Protocol):
-    """Users and roles as one transaction sees them, wherever they are stored."""
+    """A storage-independent view of the users and roles within one transaction."""
 
     def state(self) -> AuthState:
         """Return the stored `AuthState`."""
         ...
 
     def user(self, name: str) -> User | None:
-        """Return a user, or None."""
+        """Return the named user, or None if there is no such user."""
 
     def role(self, name: str) -> Role | None:
-        """Return a role, or None."""
+        """Return the named role, or None if there is no such role."""
 
     def users(self, first: str = "") -> Iterator[User]:
-        """Yield the users from the name ``first`` on, sorted by name; nothing may be changed meanwhile."""
+        """Yield users in name order, starting at ``first``. Do not modify the records while iterating."""
         ...
 
     def roles(self, first: str = "") -> Iterator[Role]:
-        """Yield the roles from the name ``first`` on, sorted by name; nothing may be changed meanwhile."""
+        """Yield roles in name order, starting at ``first``. Do not modify the records while iterating."""
         ...
 
     def limits(self) -> Iterator[Limit]:
-        """Yield all limits, users first, each kind sorted; nothing may be changed meanwhile."""
+        """Yield all user limits and then all prefix limits, each in sorted order.
+
+        Do not modify the records while iterating.
+        """
         ...
 
 
 class Permissions:
-    """The users' permissions as of the last `refresh`. They are computed for each user on first use.
+    """User permissions as of the last `refresh`, computed lazily for each user.
 
     Invariant: ``_grants`` matches the records at ``revision``.
     """
@@ -50,20 +53,21 @@ class Permissions:
     __slots__ = ("_grants", "_records", "is_enabled", "revision")
 
     def __init__(self, records: Records) -> None:
-        """Read ``records``, as `refresh` does."""
+        """Load the initial state from ``records`` by calling `refresh`."""
         self._grants: dict[str, Grants] = {}
-        #: Whether authentication is on. Nothing is checked otherwise, so callers can test this cheap flag first.
+        #: Whether authentication is enabled. No checks are performed while it is disabled, so callers can test this
+        #: flag as a fast path.
         self.is_enabled = False
-        #: Auth revision.
+        #: The auth revision as of the last refresh.
         self.revision = 0
         self._records = records
         self.refresh(records)
 
     def refresh(self, records: Records) -> None:
-        """Pick up changes to the records. This usually costs one small read.
+        """Pick up any changes to the auth records. This usually requires only one small read.
 
         Args:
-            records: Must be readable until the last `authorize` before the next call.
+            records: The current records. They must remain readable for all `authorize` calls until the next refresh.
         """
         state = records.state()
         if state.revision != self.revision:
@@ -73,18 +77,18 @@ class Permissions:
         self._records = records
 
     def authorize(self, caller: Caller, request: Message, keys_of_lease: KeysOfLease) -> None:
-        """Refuse a request for which the caller lacks permission.
+        """Raise an error if the caller does not have permission to make a request.
 
         Args:
-            caller: The user who makes ``request``.
-            request: A client's request. Its type selects the check; see `zetcd.core.auth.rules`.
-            keys_of_lease: Looks up the keys of a lease, in the same transaction.
+            caller: The user making ``request``.
+            request: The client request. Its type determines which check is run; see `zetcd.core.auth.rules`.
+            keys_of_lease: A function that looks up the keys attached to a lease, in the same transaction.
 
         Raises:
-            UserEmpty: nobody has logged in.
-            AuthOldRevision: the password was changed since then.
-            UserNotFound: the caller is neither an admin nor a known user.
-            PermissionDenied: the caller lacks a permission.
+            UserEmpty: the caller is not logged in.
+            AuthOldRevision: the password has changed since the caller logged in.
+            UserNotFound: the request requires admin access and the caller is not a known user.
+            PermissionDenied: the caller lacks a required permission.
         """
         if not self.is_enabled:
             return
@@ -103,15 +107,15 @@ class Permissions:
             check(grants, request, keys_of_lease)
 
     def knows(self, user: str) -> bool:
-        """Whether a user can be authorized without reading the records."""
+        """Return whether a user can be authorized from the cache, without reading the records."""
         return user in self._grants
 
     def grants_of(self, caller: Caller) -> Grants:
-        """Return the caller's permissions. Authentication must be on.
+        """Return the caller's permissions. Authentication must be enabled.
 
         Raises:
-            UserEmpty: nobody has logged in.
-            AuthOldRevision: the password was changed since then.
+            UserEmpty: the caller is not logged in.
+            AuthOldRevision: the password has changed since the caller logged in.
             PermissionDenied: there is no such user.
         """
         if not caller.user:

@@ -1,4 +1,4 @@
-"""Merges the ranges that a user was granted, and checks whether they cover a request."""
+"""Merges the key ranges granted to a user and checks whether they cover a request."""
 
 from __future__ import annotations
 
@@ -11,9 +11,10 @@ FROM_KEY: Final = b"\0"
 
 
 class Ranges:
-    """A union of ranges in the form of a `RangeRequest`. A request may span two adjacent ranges.
+    """A union of key ranges, each specified as in a `RangeRequest`. A request may span adjacent ranges.
 
-    Invariant: ``_starts`` is ascending; range i ends before the start of range i + 1. Only the last has no end (None).
+    Invariant: ``_starts`` is sorted, and range i ends before range i + 1 starts. Only the last range can be unbounded
+    (its end is None).
     """
 
     __slots__ = ("_ends", "_starts")
@@ -37,13 +38,13 @@ class Ranges:
             self._ends[-1] = end
 
     def bounds(self) -> list[tuple[bytes, bytes | None]]:
-        """Return the bounds of each range, ascending. An end of None means that it is unbounded."""
+        """Return the bounds of each range in ascending order. The end is None for an unbounded range."""
         return list(zip(self._starts, self._ends, strict=True))
 
     def covers(self, key: bytes, range_end: bytes = b"") -> bool:
-        """Return whether the granted ranges cover a request for this range.
+        """Return whether the requested range is covered by the granted ranges.
 
-        An empty range (one that ends before it begins) reads nothing, so only its key is checked.
+        An empty range (one that ends before it begins) matches no keys, so only its start key is checked.
         """
         position = bisect_right(self._starts, key) - 1
         if position < 0:

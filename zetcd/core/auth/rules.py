@@ -1,4 +1,4 @@
-"""Maps each type of request to its permission check. A type that is not listed is refused to everybody.
+"""Maps each request type to its permission check. Unlisted types are always denied.
 
 The node's own requests (`ProposalBatch.is_internal`) are not checked, so purely internal types are not listed.
 """
@@ -20,7 +20,7 @@ _BY_ROW: Final[dict[Permitted, checks.Check]] = {
 
 RULES: Final[dict[type[Message], checks.Check]] = {
     **{kind: _BY_ROW[row.permitted] for kind, row in CALLS.items() if row.permitted in _BY_ROW},
-    # The calls with `Permitted.BY_CHECK`.
+    # Calls that are marked `Permitted.BY_CHECK`.
     kv.RangeRequest: checks.read_range,
     kv.PutRequest: checks.put,
     kv.PutTTLRequest: checks.put_ttl,

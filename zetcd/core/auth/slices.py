@@ -1,4 +1,4 @@
-"""Walks over all users or roles in slices, each of which may be read in another transaction."""
+"""Iterates over all users or roles in slices, each of which can be read in a separate transaction."""
 
 from __future__ import annotations
 
@@ -15,7 +15,10 @@ Named = TypeVar("Named", User, Role)
 
 
 def in_slices(read_from: Callable[[str], Iterator[Named]]) -> Iterator[tuple[list[Named], bool]]:
-    """Yield each slice, and whether more follow. ``read_from`` is called with the first name of each slice."""
+    """Yield each slice with a flag that indicates whether more slices follow.
+
+    ``read_from`` is called with the name at which each slice starts.
+    """
     first = ""
     while True:
         found = list(islice(read_from(first), SLICE_RECORDS + 1))

@@ -1,14 +1,14 @@
-"""Simple tokens, which every member can verify no matter where the user logged in.
+"""Simple tokens, which any member can verify regardless of where the user logged in.
 
-A token is self-contained, and nothing about it is stored:
+Tokens are self-contained, so no per-token state is stored. The layout is:
 
-    version  issued at        auth revision  nonce    user   HMAC-SHA256 of all that
+    version  issued at        auth revision  nonce    user   HMAC-SHA256 of the preceding fields
     1 byte   8 bytes, Unix s  8 bytes        8 bytes  UTF-8  32 bytes
 
-It is encoded in base64url without padding. The key is `AuthState.token_key`, which is made when authentication is
-turned on. So nobody can forge a token, and turning authentication off invalidates all tokens.
+Tokens are encoded as unpadded base64url. They are signed with `AuthState.token_key`, which is generated when
+authentication is enabled. As a result, tokens cannot be forged, and disabling authentication invalidates all of them.
 
-A token's length must be checked before anything else in it is read.
+Always check a token's length before parsing it.
 """
 
 from __future__ import annotations
@@ -22,9 +22,9 @@ from typing import Final, NamedTuple, Protocol
 from zetcd.core.auth.permissions import Records
 from zetcd.messages.auth import AuthState, Caller
 
-#: Maximum length of a token. It suffices because a user's name fits into a store key of 511 bytes.
+#: Maximum length of a token. This is enough for any user name, because names must fit in a 511-byte store key.
 TOKEN_CHARS_MAX: Final = 768
-#: Number of random bytes that distinguish tokens issued in the same second.
+#: Size in bytes of the random nonce that distinguishes tokens issued in the same second.
 NONCE_BYTES: Final = 8
 
 _VERSION: Final = 1
@@ -33,27 +33,27 @@ _MAC_BYTES: Final = 32
 
 
 class SimpleToken(NamedTuple):
-    """The claims of a token. They can be trusted only after `is_genuine`."""
+    """The claims in a token. They must not be trusted until `is_genuine` has verified the signature."""
 
     user: str
-    #: Unix seconds.
+    #: Unix time in seconds.
     issued_at: int
     #: The auth revision at which the password was checked.
     auth_revision: int
-    #: The signed encoding of the fields above, and the signature.
+    #: The encoded fields that the signature covers, and the signature itself.
     signed: bytes
     mac: bytes
 
 
 def make_token(key: bytes, user: str, *, issued_at: int, auth_revision: int, nonce: bytes) -> str:
-    """Return a token for a user whose password was verified."""
+    """Create a token for a user whose password has been verified."""
     signed = _HEAD.pack(_VERSION, issued_at, auth_revision, nonce) + user.encode()
     packed = signed + hmac.digest(key, signed, "sha256")
     return urlsafe_b64encode(packed).rstrip(b"=").decode()
 
 
 def read_token(text: str) -> SimpleToken | None:
-    """Parse a token without verifying it; return None if the text is not a token."""
+    """Parse a token without verifying it, or return None if it is malformed."""
     if len(text) > TOKEN_CHARS_MAX or not text.isascii():
         return None
     try:
@@ -63,7 +63,7 @@ def read_token(text: str) -> SimpleToken | None:
         user = signed[_HEAD.size :].decode()
     except (binascii.Error, struct.error, UnicodeDecodeError):
         return None
-    # The base64 decoder skips unknown characters. Without this check, one token would have many valid spellings.
+    # The base64 decoder ignores unknown characters. Without this check, the same token would have many valid encodings.
     is_only_text = urlsafe_b64encode(packed).rstrip(b"=").decode() == text
     if version != _VERSION or not user or not is_only_text:
         return None
@@ -71,7 +71,7 @@ def read_token(text: str) -> SimpleToken | None:
 
 
 def is_genuine(token: SimpleToken, key: bytes) -> bool:
-    """Whether the token was made with this key."""
+    """Return whether the token was signed with the given key."""
     return bool(key) and hmac.compare_digest(token.mac, hmac.digest(key, token.signed, "sha256"))
 
 
@@ -79,9 +79,10 @@ class Proof(NamedTuple):
     """The result of verifying a token."""
 
     caller: Caller
-    #: Unix time after which the token is verified again.
+    #: The Unix time after which the token must be verified again.
     expires_at: float
-    #: How long the token stays valid at a gateway after each use there, or 0 if use does not extend it.
+    #: How long a gateway continues to accept the token after each use, or 0 if using the token does not extend its
+    #: lifetime.
     renewal_seconds: float = 0
 
 
@@ -89,7 +90,7 @@ class Tokens(Protocol):
     """A token provider, as selected by `auth-token`."""
 
     def issue(self, user: str, state: AuthState) -> str:
-        """Return a token for a user who has given the right password.
+        """Issue a token for a user who has supplied the correct password.
 
         Raises:
             ZetcdError: this member cannot issue tokens.
@@ -97,10 +98,12 @@ class Tokens(Protocol):
         ...
 
     def read(self, text: str, records: Records) -> Proof | None:
-        """Verify a token. Return None if this member has not yet applied the records that the token needs.
+        """Verify a token.
+
+        Return None if this member has not yet applied the auth changes that the token depends on.
 
         Raises:
-            InvalidAuthToken: the token is invalid, and will stay so.
+            InvalidAuthToken: the token is permanently invalid.
         """
         ...
 
@@ -109,8 +112,8 @@ class Tokens(Protocol):
         ...
 
     def signed_user(self, text: str) -> str:
-        """Return the token's user if a current key signed it, or "" otherwise. Expiry is not checked.
+        """Return the token's user name if the token was signed with a current key, or "" otherwise.
 
-        This is called only after a key was withdrawn.
+        Expiration is not checked. This method is called only after a verification key has been withdrawn.
         """
         ...

@@ -1,6 +1,6 @@
-"""Changes users and roles, with the same checks as etcd and in the same order.
+"""Applies changes to users and roles, performing the same checks as etcd in the same order.
 
-A check that fails leaves everything as it was.
+If a check fails, nothing is modified.
 """
 
 from __future__ import annotations
@@ -49,12 +49,12 @@ from zetcd.messages.auth import (
 from zetcd.messages.base import Message
 from zetcd.messages.limits import Limit
 
-#: Maximum length of a user or role name. With a one-byte prefix, the name becomes a key of a table.
+#: Maximum length of a user or role name. The name plus a one-byte prefix must fit in a table key.
 NAME_BYTES_MAX: Final = 510
 
 
 class WritableRecords(Records, Protocol):
-    """Users and roles in a write transaction."""
+    """Provides write access to users and roles within a transaction."""
 
     def save_state(self, state: AuthState) -> None:
         """Store the `AuthState`."""
@@ -72,7 +72,7 @@ class WritableRecords(Records, Protocol):
         """Delete a role."""
 
     def save_limit(self, limit: Limit) -> None:
-        """Store a limit, replacing any limit of the same user or prefix."""
+        """Store a limit, replacing any existing limit for the same user or prefix."""
 
     def delete_limit(self, limit: Limit) -> None:
         """Delete the limit that has the same user or prefix as ``limit``."""
@@ -82,7 +82,7 @@ def change(records: WritableRecords, request: AuthChange) -> None:
     """Execute ``request`` without checking permissions.
 
     Raises:
-        ZetcdError: the request is refused with etcd's error; nothing has changed.
+        ZetcdError: the request was rejected with the same error as in etcd. Nothing was changed.
     """
     _CHANGES[type(request)](records, request)
 
@@ -94,11 +94,11 @@ def check_name(name: str) -> None:
         InvalidArgument: the name is too long to be stored.
     """
     if len(name.encode()) > NAME_BYTES_MAX:
-        raise InvalidArgument(f"a name has at most {NAME_BYTES_MAX} bytes")
+        raise InvalidArgument(f"a name must be at most {NAME_BYTES_MAX} bytes long")
 
 
 def step(records: WritableRecords) -> int:
-    """Raise the auth revision; return the new one."""
+    """Increment the auth revision and return the new value."""
     state = records.state()
     records.save_state(replace(state, revision=state.revision + 1))
     return state.revision + 1
@@ -118,15 +118,15 @@ def _role(records: WritableRecords, name: str) -> Role:
     return role
 
 
-# --- on and off ---------------------------------------------------------------------------------
+# --- enabling and disabling ---------------------------------------------------------------------
 
 
 def _enable(records: WritableRecords, request: Message) -> None:
     state = records.state()
     token_key = cast(AuthEnableRequest, request).token_key
     if state.is_enabled:
-        # Set the token key if an import left the store without one. etcd's files have no such key, and zetcd's exports
-        # must not contain it.
+        # Set the token key if an import left the store without one. etcd snapshots do not have a token key, and zetcd
+        # exports must not include one.
         if token_key and not state.token_key:
             records.save_state(replace(state, token_key=token_key))
         return
@@ -172,7 +172,7 @@ def _delete_user(records: WritableRecords, request: Message) -> None:
 def _change_password(records: WritableRecords, request: Message) -> None:
     wanted = cast(UserChangePasswordRequest, request)
     user = _user(records, wanted.name)
-    # A certificate-only user still has no password afterwards, but the user's tokens become invalid.
+    # This does not give a certificate-only user a password, but it does invalidate the user's tokens.
     password_hash = b"" if user.no_password else wanted.password_hash
     records.save_user(replace(user, password_hash=password_hash, since=step(records)))
 

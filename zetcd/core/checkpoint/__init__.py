@@ -1,26 +1,28 @@
-"""The pure logic of checkpoints and snapshots: the file format, and when a checkpoint is due.
+"""Side-effect-free logic for checkpoints and snapshots, including the file format and scheduling.
 
 How it works
-    A *checkpoint* is one file with the whole state machine at one applied index: the store's content in `blocks`, then
-    a description, then a trailer with a SHA-256 over all of it (`checkpoint_format`, docs/internals/formats.md). It
-    serves as the starting point after a restart, as the snapshot for a lagging peer (Raft §7) and as a backup. `policy`
-    decides when the next one is due, so that checkpoints write at most four times the bytes of the log.
+    A *checkpoint* is a single file that contains the entire state machine as of one applied index. It consists of the
+    store's contents in `blocks`, followed by a description and a trailer with a SHA-256 digest of both (see
+    `checkpoint_format` and docs/internals/formats.md). A checkpoint serves as the starting point after a restart, as
+    the snapshot for a lagging peer (Raft §7) and as a backup. `policy` schedules checkpoints so that they write at most
+    four times as many bytes as the log does.
 
-    `sending` and `receiving` decide how a checkpoint travels to a member, chunk by chunk.
+    `sending` and `receiving` control the chunked transfer of a checkpoint to another member.
 
-Worked example, one member, ``snapshot-count = 10000``
+Worked example for one member with ``snapshot-count = 10000``
 
     ::
 
         index    1 ......... 5000 ......... 10000 ..... 10240 ...
         log      [ segment 0     ][ segment 1     ][ segment 2      segment being written
                                    the copy begins ▲       ▲ mark of checkpoint 10000 becomes durable
-        After the checkpoint at 20000, segments that end at or below 10000 minus snapshot-catchup-entries are deleted,
-        because a small store keeps two checkpoints and the log since the older one.
+        After the checkpoint at index 20000, segments that end at or below 10000 minus snapshot-catchup-entries are
+        deleted, because a small store retains two checkpoints and the log from the older one onward.
 
-    A checkpoint is valid once its mark is durable in the log. The log before the oldest retained checkpoint
-    (``checkpoints-kept``) may be deleted, unless an archive or a member that receives a snapshot needs it.
+    A checkpoint becomes valid once its mark has been durably written to the log. Log entries before the oldest retained
+    checkpoint (see ``checkpoints-kept``) may be deleted, unless they are needed by an archive or by a member that is
+    receiving a snapshot.
 
 Limits
-    Checkpoints are not incremental: each one holds the whole store.
+    Checkpoints are not incremental. Each one contains the entire store.
 """

@@ -1,9 +1,10 @@
-"""Encodes and decodes the blocks of a format 2 checkpoint, without opening any file.
+"""Encodes and decodes the blocks of a format 2 checkpoint. This module performs no file I/O.
 
     length (4 bytes) | CRC32C of the body (4) | CRC32C of these 8 bytes (4) | body
 
-The body is rows of one table in MessagePack, compressed with zstd, and then encrypted.
-An encrypted block is bound to the checkpoint's index and to its own position, so it decrypts nowhere else.
+A block's body contains rows from a single table, encoded as MessagePack, compressed with zstd and then encrypted.
+Encryption binds the block to the checkpoint's index and to its position in the file, so a block that is moved elsewhere
+fails to decrypt.
 """
 
 from __future__ import annotations
@@ -23,27 +24,27 @@ from zetcd.errors import CorruptCheckpoint, DamagedCiphertext
 _FIELDS: Final = struct.Struct(">II")
 _HEAD: Final = struct.Struct(">8sI")
 _PLACE: Final = struct.Struct(">10sQQ")
-#: The zstd level. Level 3 takes 50% longer, and saves only a few percent.
+#: The zstd compression level. Level 3 takes 50% longer and reduces the size by only a few percent.
 _LEVEL: Final = 1
 
-#: The number of a table, and some of its keys with their values.
+#: A table number and a batch of key-value pairs from that table.
 Block = tuple[int, list[tuple[bytes, bytes]]]
 
 _DECODER: Final = msgspec.msgpack.Decoder(Block)
 
 
 class BlockWriter:
-    """Encodes the blocks of one checkpoint, in their order."""
+    """Encodes the blocks of one checkpoint sequentially."""
 
     def __init__(self, index: Index, keys: EncryptionKeys) -> None:
-        """Encrypt with the current key of ``keys``."""
+        """Create a writer that encrypts blocks with the current key in ``keys``."""
         self._index = index
         self._keys = keys
         self._count = 0
         self._compressor = zstandard.ZstdCompressor(level=_LEVEL)
 
     def encode(self, block: Block) -> bytes:
-        """Encode the next block, and return the bytes to append to the file."""
+        """Encode the next block and return the bytes to append to the file."""
         compressed = self._compressor.compress(msgspec.msgpack.encode(block))
         body = self._keys.encrypt(compressed, _place(self._index, self._count))
         self._count += 1
@@ -52,7 +53,7 @@ class BlockWriter:
 
 
 def decode_blocks(chunks: Iterable[bytes], index: Index, keys: EncryptionKeys) -> Iterator[Block]:
-    """Yield the blocks in ``chunks``, which were encrypted with the current key of ``keys``.
+    """Decode and yield the blocks in ``chunks``, decrypting them with the current key in ``keys``.
 
     Raises:
         CorruptCheckpoint: a block is damaged.
@@ -62,26 +63,26 @@ def decode_blocks(chunks: Iterable[bytes], index: Index, keys: EncryptionKeys) -
         try:
             if key_of(body) != keys.current:
                 raise CorruptCheckpoint(
-                    f"block {number} is encrypted with another key than the rest of the checkpoint"
+                    f"block {number} is encrypted with a different key than the rest of the checkpoint"
                 )
             compressed = keys.decrypt(body, _place(index, number))
             block = _DECODER.decode(decompressor.decompress(compressed))
         except (DamagedCiphertext, zstandard.ZstdError, msgspec.DecodeError) as error:
-            raise CorruptCheckpoint(f"block {number} does not decode: {error}") from None
+            raise CorruptCheckpoint(f"cannot decode block {number}: {error}") from None
         yield block
 
 
 def _bodies(chunks: Iterable[bytes]) -> Iterator[bytes]:
-    """Yield the body of each block, once it has passed its checksum."""
+    """Yield the body of each block after verifying its checksum."""
     held = bytearray()
     number = 0
     for chunk in chunks:
         held += chunk
         while len(held) >= _HEAD.size:
             fields, crc = _HEAD.unpack_from(held)
-            # Verify the head first, because a damaged length could cause the whole file to be buffered.
+            # Verify the header first, because a corrupt length field could cause the whole file to be buffered.
             if google_crc32c.value(fields) != crc:
-                raise CorruptCheckpoint(f"the head of block {number} fails its checksum")
+                raise CorruptCheckpoint(f"header checksum mismatch in block {number}")
             length, crc = _FIELDS.unpack(fields)
             end = _HEAD.size + length
             if len(held) < end:
@@ -89,11 +90,11 @@ def _bodies(chunks: Iterable[bytes]) -> Iterator[bytes]:
             body = bytes(memoryview(held)[_HEAD.size : end])
             del held[:end]
             if google_crc32c.value(body) != crc:
-                raise CorruptCheckpoint(f"block {number} fails its checksum")
+                raise CorruptCheckpoint(f"checksum mismatch in block {number}")
             yield body
             number += 1
     if held:
-        raise CorruptCheckpoint(f"block {number} is cut")
+        raise CorruptCheckpoint(f"block {number} is truncated")
 
 
 def _place(index: Index, number: int) -> bytes:

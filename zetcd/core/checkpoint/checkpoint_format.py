@@ -1,10 +1,10 @@
-"""Encodes and decodes the description and trailer of a checkpoint, without opening any file.
+"""Encodes and decodes a checkpoint's description and trailer. This module performs no file I/O.
 
     tables | description (MessagePack) | trailer (64 bytes)
 
-The tables are `blocks` in format 2, and an LMDB file in format 1. The trailer is found from the end of the file and
-says where everything else is. Its digest covers every byte before it, so it identifies the file. The exact layout is in
-docs/internals/formats.md.
+The tables are stored as `blocks` in format 2 and as an LMDB file in format 1. The trailer is at a fixed offset from the
+end of the file and gives the locations of the other sections. The digest in the trailer covers every byte before the
+trailer, so it identifies the file. See docs/internals/formats.md for the exact layout.
 """
 
 from __future__ import annotations
@@ -22,20 +22,20 @@ from zetcd.messages.base import Message
 from zetcd.messages.codec import DECODE_ERRORS, decoder_of, encode
 from zetcd.messages.raft import SnapshotMetadata
 
-#: The format version, which is raised whenever the format changes. Later versions are refused.
+#: The format version, which is incremented whenever the format changes. Files with a newer version are rejected.
 FORMAT_VERSION: Final = 2
-#: The format version in which the tables are a copy of LMDB's pages.
+#: The format version that stores the tables as a raw copy of the LMDB pages.
 PAGES_VERSION: Final = 1
 MAGIC: Final = b"zetcdCKP"
-#: Size in bytes of the trailer, which ends the file.
+#: Size in bytes of the trailer at the end of the file.
 TRAILER_BYTES: Final = 64
-#: Size in bytes of a SHA-256.
+#: Size in bytes of a SHA-256 digest.
 DIGEST_BYTES: Final = 32
-#: The size limit of a description. It needs about 16 bytes for each member, so no cluster reaches this.
+#: Maximum size of a checkpoint description. Each member adds only about 16 bytes, so no cluster will reach this limit.
 DESCRIPTION_BYTES_MAX: Final = 64 * 1024
-#: Suffix of a checkpoint file that is not complete yet.
+#: File name suffix for an incomplete checkpoint.
 PARTIAL_SUFFIX: Final = ".partial"
-#: File name prefix of a checkpoint that is being received from a peer. Such a file is kept across restarts.
+#: File name prefix for a checkpoint that is being received from a peer. These files are preserved across restarts.
 INCOMING_PREFIX: Final = "incoming-"
 
 _TRAILER: Final = struct.Struct(">8sIIQ32sI")
@@ -44,32 +44,33 @@ _NAME: Final = re.compile(r"([0-9a-f]{16})-([0-9a-f]{16})\.checkpoint", re.ASCII
 
 
 class Content(Message, frozen=True):
-    """The metadata of the blocks in a format 2 checkpoint."""
+    """Metadata about the blocks in a format 2 checkpoint."""
 
-    #: Id of the key that encrypts the blocks; 0 if they are not encrypted.
+    #: The id of the key used to encrypt the blocks, or 0 if they are not encrypted.
     key_id: int
-    #: Digest of the content. It is equal on all members at one index, whatever their encryption keys or compaction
-    #: progress.
+    #: Digest of the content. At a given index, it is the same on all members, regardless of their encryption keys or
+    #: compaction progress.
     digest: bytes
     #: Size in bytes of all keys and values, before compression.
     content_bytes: int
-    #: Bytes in use in the source store, which is about what a restore needs.
+    #: Number of bytes in use in the source store. A restore requires roughly this much space.
     store_bytes: int
 
 
 class Description(Message, frozen=True):
-    """The metadata of a checkpoint."""
+    """Metadata that describes a checkpoint."""
 
     cluster_id: int
-    #: The last applied entry, and the membership at that entry.
+    #: The last applied entry and the membership as of that entry.
     snapshot: SnapshotMetadata
     #: Current revision of the store.
     revision: Revision
-    #: The oldest readable revision; 0 if the store was never compacted.
+    #: The oldest readable revision, or 0 if the store has never been compacted.
     compact_revision: Revision
-    #: `zetcd.messages.raft.History.id`, or 0 if the history had no id yet or an earlier version wrote the file.
+    #: The history id (`zetcd.messages.raft.History.id`), or 0 if no id had been assigned yet or the file was written by
+    #: an earlier version.
     history_id: int = 0
-    #: The metadata of the blocks, or None in format 1.
+    #: The block metadata, or None in format 1.
     content: Content | None = None
 
 
@@ -88,7 +89,7 @@ class CheckpointName:
 
 
 class Trailer(NamedTuple):
-    """The last `TRAILER_BYTES` of a checkpoint."""
+    """The trailer, which occupies the last `TRAILER_BYTES` bytes of a checkpoint."""
 
     description_bytes: int
     #: Size of the tables at the start of the checkpoint.
@@ -104,7 +105,7 @@ class Trailer(NamedTuple):
 
 
 class CheckpointInfo(NamedTuple):
-    """The description and trailer of a checkpoint, whose content may not have been verified."""
+    """A checkpoint's description and trailer. The file's contents have not necessarily been verified."""
 
     name: CheckpointName
     description: Description
@@ -117,34 +118,34 @@ class CheckpointInfo(NamedTuple):
 
     @property
     def digest(self) -> bytes:
-        """The SHA-256 that identifies the file."""
+        """The SHA-256 digest that identifies the file."""
         return self.trailer.digest
 
     @property
     def store_bytes(self) -> int:
-        """The approximate size of a store that is restored from this checkpoint."""
+        """The approximate size of a store restored from this checkpoint."""
         content = self.description.content
         return self.trailer.tables_bytes if content is None else content.store_bytes
 
 
 def parse_name(name: str) -> CheckpointName | None:
-    """Parse the file name of a checkpoint, or return None if it is not one."""
+    """Parse ``name`` as a checkpoint file name, or return None if it does not match."""
     match = _NAME.fullmatch(name)
     return CheckpointName(int(match[1], 16), int(match[2], 16)) if match else None
 
 
 def name_of(snapshot: SnapshotMetadata) -> CheckpointName:
-    """Return the name of the checkpoint at a point of the log."""
+    """Return the checkpoint name for the given log position."""
     return CheckpointName(snapshot.index, snapshot.term)
 
 
 def encode_description(description: Description) -> bytes:
-    """Return the bytes that follow the tables."""
+    """Encode the description, which follows the tables in the file."""
     return encode(description)
 
 
 def encode_trailer(trailer: Trailer) -> bytes:
-    """Return the last `TRAILER_BYTES` of the file."""
+    """Encode the trailer, which occupies the last `TRAILER_BYTES` bytes of the file."""
     fields = _TRAILER.pack(
         MAGIC,
         trailer.version,
@@ -157,43 +158,43 @@ def encode_trailer(trailer: Trailer) -> bytes:
 
 
 def decode_trailer(packed: bytes, file_bytes: int) -> Trailer:
-    """Return the trailer of a file of ``file_bytes`` whose last bytes are ``packed``.
+    """Decode the trailer in ``packed`` and check it against the file size, ``file_bytes``.
 
     Raises:
-        CorruptCheckpoint: these are not the last bytes of a whole checkpoint.
+        CorruptCheckpoint: the trailer is invalid, or the checkpoint is incomplete.
     """
     if len(packed) != TRAILER_BYTES or packed[: len(MAGIC)] != MAGIC:
-        raise CorruptCheckpoint("the file does not end with the trailer of a checkpoint")
+        raise CorruptCheckpoint("the file does not end with a checkpoint trailer")
     _, version, description_bytes, tables_bytes, digest, reserved = _TRAILER.unpack_from(packed)
     (crc,) = _CRC.unpack_from(packed, _TRAILER.size)
     if crc != google_crc32c.value(packed[: _TRAILER.size]):
-        raise CorruptCheckpoint("the trailer fails its checksum")
+        raise CorruptCheckpoint("the trailer checksum does not match")
     if not PAGES_VERSION <= version <= FORMAT_VERSION or reserved:
         raise CorruptCheckpoint(
-            f"checkpoint format version {version} is not supported, this program reads "
-            f"versions up to {FORMAT_VERSION}"
+            f"checkpoint format version {version} is not supported; this release supports versions up to "
+            f"{FORMAT_VERSION}"
         )
     trailer = Trailer(description_bytes, tables_bytes, digest, version)
     if trailer.file_bytes != file_bytes or description_bytes > DESCRIPTION_BYTES_MAX:
         raise CorruptCheckpoint(
-            f"the file has {file_bytes} bytes, but its trailer says {trailer.file_bytes}"
+            f"the file is {file_bytes} bytes long, but its trailer specifies {trailer.file_bytes} bytes"
         )
     return trailer
 
 
 def decode_description(packed: bytes, name: CheckpointName, cluster_id: int) -> Description:
-    """Return the description of the checkpoint file called ``name``.
+    """Decode and validate the description from the checkpoint file ``name``.
 
     Raises:
-        CorruptCheckpoint: the description is invalid, or does not match the file's name.
+        CorruptCheckpoint: the description is invalid or does not match the file name.
     """
     try:
         description = _decode_description(packed)
     except DECODE_ERRORS as error:
-        raise CorruptCheckpoint(f"the description does not decode: {error}") from None
+        raise CorruptCheckpoint(f"cannot decode the description: {error}") from None
     if name_of(description.snapshot) != name:
         raise CorruptCheckpoint(
-            f"the file was renamed: it contains {name_of(description.snapshot)}"
+            f"the file was renamed: its contents identify it as {name_of(description.snapshot)}"
         )
     if description.cluster_id != cluster_id:
         raise CorruptCheckpoint(

@@ -1,21 +1,22 @@
-"""Decides when the next checkpoint is due, without writing it.
+"""Decides when the next checkpoint is due. This module does not write checkpoints.
 
-A checkpoint copies the whole store, however little has changed. So it is due only once the log has grown enough to
-justify it: by a quarter of the bytes that the copy has to read. This also bounds the size of the log, and the
-replay after a crash.
+A checkpoint copies the entire store, no matter how little has changed. To justify that cost, a checkpoint is not due
+until the log has grown by a quarter of the amount of data to be copied. This rule also bounds the log size and the
+amount of log to replay after a crash.
 
-Only applied entries count, because a checkpoint made during a replay covers only those.
+Only applied entries count toward log growth, because a checkpoint taken during log replay covers only the entries
+applied so far.
 
-Worked example, defaults: ``snapshot-count`` 10,000 entries, at least 64 MiB of log
+Worked example with the defaults (a ``snapshot-count`` of 10,000 entries and at least 64 MiB of log)
 
     ===================  ==================  ===============  =========================
     entries since mark   log since mark      size of a copy   due?
     ===================  ==================  ===============  =========================
     9,999                200 MiB             100 MiB          no: too few entries
-    10,000               60 MiB              1 MiB            no: too little log
+    10,000               60 MiB              1 MiB            no: the log is too small
     10,000               70 MiB              1 MiB            yes
     50,000               200 MiB             1 GiB            no: less than a quarter
-    2,000                1.1 GiB             1 GiB            yes: the log is long
+    2,000                1.1 GiB             1 GiB            yes: the log is too large
     0                    anything            anything         no: nothing has changed
     ===================  ==================  ===============  =========================
 """
@@ -29,46 +30,47 @@ from zetcd.common.scalars import Index
 
 #: A checkpoint is due only after the log has grown by at least ``copy_bytes / COPY_SHARE``.
 COPY_SHARE: Final = 4
-#: Up to this store size, two checkpoints and their log are kept by default. Larger stores keep one, to save space.
+#: By default, stores up to this size retain two checkpoints and the corresponding log. Larger stores retain only one
+#: checkpoint to save space.
 SMALL_STORE_BYTES: Final = 128 * 1024 * 1024
 
 
 @dataclass(frozen=True, slots=True)
 class PolicyOptions:
-    """Limits of the policy."""
+    """Thresholds for the checkpoint policy."""
 
     #: Minimum number of entries between two checkpoints.
     entries_min: int
     #: Minimum log growth between two checkpoints.
     log_bytes_min: int
-    #: Log growth after which ``entries_min`` no longer applies.
+    #: Once the log has grown by this many bytes, ``entries_min`` no longer applies.
     log_bytes_max: int
 
 
 class LogGrowth(NamedTuple):
-    """The state machine's progress, and how much log a restart would have to replay."""
+    """Describes the state machine's progress and how much of the log would be replayed after a restart."""
 
     #: Last index that the state machine has applied.
     applied_index: Index
-    #: Index of the newest checkpoint that is recorded (marked) in the log, or 0 if there is none.
+    #: Index of the newest checkpoint that has a mark in the log, or 0 if there is none.
     marked_index: Index
     #: Size in bytes of the log after ``marked_index``.
     bytes_since_mark: int
-    #: Index of the newest checkpoint, even if the log does not record it yet, or 0 if there is none.
+    #: Index of the newest checkpoint, even if it has not been recorded in the log yet, or 0 if there is none.
     checkpoint_index: Index = 0
-    #: The current size in bytes of a copy of the store.
+    #: Size in bytes that a copy of the store would have if it were taken now.
     copy_bytes: int = 0
-    #: Last index of the log, or 0 to use the applied index.
+    #: The last index in the log, or 0 to use the applied index.
     last_index: Index = 0
 
 
 def kept_count(configured: int, store_bytes: int) -> int:
-    """Return how many checkpoints are kept; ``configured`` is ``checkpoints-kept``."""
+    """Return the number of checkpoints to retain. ``configured`` is the ``checkpoints-kept`` setting."""
     return configured or (2 if store_bytes <= SMALL_STORE_BYTES else 1)
 
 
 def is_due(growth: LogGrowth, options: PolicyOptions) -> bool:
-    """Return whether a checkpoint should be made now."""
+    """Return whether it is time to take a checkpoint."""
     if growth.applied_index <= growth.checkpoint_index:
         return False
     if growth.checkpoint_index < growth.marked_index:

@@ -1,21 +1,22 @@
-"""The logic of fetching one checkpoint from a peer in chunks. It never touches a file or socket.
+"""Logic for fetching a checkpoint from a peer in chunks. This module performs no file or network I/O.
 
-The receiver requests each chunk, so it sets the pace, repeats lost requests, and resumes an interrupted transfer where
-it stopped. A few requests are always in flight. A connection preserves order, so any chunk other than the next one is
-discarded (go-back-n)::
+The receiver drives the transfer by requesting each chunk. This lets it set the pace, retry lost requests, and resume an
+interrupted transfer where it left off. A few requests are always in flight. Because a connection delivers messages in
+order, any chunk other than the next expected one is discarded (go-back-N)::
 
-    held            0 ──────────► 3 MiB                    asked, not here yet ──► 5 MiB        total 9 MiB
-    arrives at      3 MiB: written, ask for one more       4 MiB: of no use, will come again
+    received        0 ──────────► 3 MiB                    requested, pending  ──► 5 MiB        total 9 MiB
+    chunk at        3 MiB: write it, request another       4 MiB: discard it, it will be resent
 
-Only complete chunks count as progress, so their size adapts to the link. They start small, double while they arrive
-quickly, and shrink when they are late. Even on a slow link, a chunk arrives well within the time limit. An overloaded
-member also makes chunks late, but those arrive in bursts, whereas a slow link spaces them evenly.
+Only complete chunks count as progress, so the chunk size adapts to the link speed. It starts small, doubles as long as
+chunks arrive quickly, and shrinks when they are late. This way, each chunk arrives well within the timeout even on a
+slow link. An overloaded member also delays chunks, but in that case they arrive in bursts, whereas on a slow link they
+are evenly spaced.
 
-Received data is worth keeping only if the rest comes from the same file. Every chunk identifies the file by its
-digest, and a different digest restarts the transfer. The complete file is verified against that digest, which
-catches both a damaged chunk and damaged data from an earlier attempt.
+Partially received data is useful only if the rest comes from the same file. Every chunk therefore carries the file's
+digest, and the transfer restarts if the digest changes. The completed file is verified against that digest, which
+detects both corrupt chunks and corrupt data left by an earlier attempt.
 
-The receiver must never interpret the bytes. Only the digest decides whether they are valid.
+The receiver must never interpret the data that it receives. Validity is determined by the digest alone.
 """
 
 from __future__ import annotations
@@ -28,37 +29,38 @@ from zetcd.common.scalars import NodeID
 from zetcd.messages.raft import InstallSnapshot
 from zetcd.messages.snapshot import SnapshotChunk, SnapshotRefused, SnapshotRequest
 
-#: Size of the first chunk. It needs two round trips in TCP's slow start, and takes one second at 256 kbit/s.
+#: Size of the first chunk. Transferring this much takes two round trips during TCP slow start, or one second at 256
+#: kbit/s.
 _FIRST_CHUNK_BYTES: Final = 32 * 1024
 _CHUNK_BYTES_MIN: Final = 4 * 1024
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class ReceivingOptions:
-    """Identity and limits of a receiver."""
+    """The receiver's identity and transfer limits."""
 
     cluster_id: int
     node_id: NodeID
     #: Maximum size of a chunk.
     chunk_bytes: int
-    #: Maximum number of requests under way at the same time.
+    #: Maximum number of requests in flight.
     requests_inflight_max: int
-    #: Seconds without a useful chunk before reconnecting. The first new connection gets twice this time to allow for
-    #: handshakes, the second gets three times, and so on.
+    #: How many seconds to wait for a usable chunk before reconnecting. To allow for handshakes, the timeout is doubled
+    #: for the first new connection, tripled for the second, and so on.
     retry_seconds: float
-    #: Number of consecutive connections without progress after which the transfer fails.
+    #: The transfer fails after this many consecutive reconnections make no progress.
     retries_max: int
 
 
 class Held(NamedTuple):
-    """The partial checkpoint that an earlier attempt has left behind."""
+    """A partial checkpoint left behind by an earlier attempt."""
 
     #: Digest of the whole file.
     digest: bytes
     length: int
 
 
-#: The value for a transfer that has no data yet.
+#: The initial state, before any data has been received.
 NOTHING = Held(b"", 0)
 
 
@@ -71,44 +73,45 @@ class Received(NamedTuple):
 
 
 class ReceiverReady(NamedTuple):
-    """The actions that have become due since the last call. Perform them in the order of the fields."""
+    """The actions that have become due since the last call. They must be performed in field order."""
 
     #: Whether to drop the old connection and reconnect.
     is_connecting: bool = False
-    #: Whether the file must be truncated, because the data received so far is useless.
+    #: Whether to truncate the file because the data received so far cannot be used.
     is_restarting: bool = False
     #: Chunks to append, in order.
     received: tuple[Received, ...] = ()
     #: Requests to send.
     requests: tuple[SnapshotRequest, ...] = ()
-    #: The digest against which to verify the file; set once the file is complete.
+    #: The digest to verify the file against. Set only when the file is complete.
     complete: bytes = b""
-    #: Why the transfer failed; empty unless it did.
+    #: The reason the transfer failed, or an empty string if it has not failed.
     error: str = ""
 
 
 class Receiver:
     """The receiving side of one transfer.
 
-    Invariant: ``held.length <= asked``, and the bytes between the two have been requested on this connection.
+    Invariant: ``held.length <= asked``, and all bytes between those two offsets have been requested on the current
+    connection.
     """
 
     def __init__(
         self, options: ReceivingOptions, offer: InstallSnapshot, held: Held, now: float
     ) -> None:
-        """Fetch the checkpoint in ``offer``, continuing after the part that is already ``held``."""
+        """Start fetching the checkpoint in ``offer``, resuming from the partial download described by ``held``."""
         self.offer = offer
         self.held = held
-        #: Bytes of the whole file; 0 if not known yet.
+        #: Total file size in bytes, or 0 if it is not known yet.
         self.length_total = 0
         self._options = options
-        #: The largest chunk: this member's limit, or the sender's if that is smaller.
+        #: The maximum chunk size, which is the smaller of this member's limit and the sender's.
         self._chunk_bytes_max = options.chunk_bytes
         self._chunk_bytes = min(_FIRST_CHUNK_BYTES, options.chunk_bytes)
         self._asked = held.length
-        #: Maps the offset of each outstanding request to its length and the time when it was sent.
+        #: Maps the offset of each outstanding request to its length and send time.
         self._inflight: dict[int, tuple[int, float]] = {}
-        #: The transfer time of each recent chunk in seconds per byte, measured from the previous chunk's arrival.
+        #: Recent chunk transfer times in seconds per byte, each measured from the arrival of the previous chunk.
         self._spacings: deque[float] = deque(maxlen=options.requests_inflight_max)
         self._arrived_at = now
         self._retries = 0
@@ -124,7 +127,7 @@ class Receiver:
     # --- input -----------------------------------------------------------------------------------
 
     def step(self, message: SnapshotChunk | SnapshotRefused, now: float) -> None:
-        """Handle an answer from the sender, unless it belongs to another transfer."""
+        """Handle a response from the sender. Responses that belong to another transfer are ignored."""
         snapshot = self.offer.snapshot
         if self._is_over or (message.index, message.term) != (snapshot.index, snapshot.term):
             return
@@ -135,7 +138,7 @@ class Receiver:
 
     def _chunk(self, chunk: SnapshotChunk, now: float) -> None:
         if self.held.digest not in (b"", chunk.digest):
-            # The chunk belongs to a different file than the data received so far.
+            # This chunk is from a different file than the data received so far, so start over.
             self._restart()
             self._next_retry = now
             return
@@ -143,7 +146,9 @@ class Receiver:
             return
         end = chunk.offset + len(chunk.body)
         if end > chunk.length_total or (not chunk.body and end < chunk.length_total):
-            self._fail(f"a chunk of {len(chunk.body)} bytes at offset {chunk.offset} is invalid")
+            self._fail(
+                f"received an invalid chunk of {len(chunk.body)} bytes at offset {chunk.offset}"
+            )
             return
         self.length_total = chunk.length_total
         self.held = Held(chunk.digest, end)
@@ -157,11 +162,12 @@ class Receiver:
             self._complete = chunk.digest
 
     def _adapt(self, chunk: SnapshotChunk, now: float) -> None:
-        """Adjust the chunk size based on how long this chunk took, and on the sender's size limit."""
+        """Adjust the chunk size based on this chunk's transfer time and the sender's size limit."""
         length = len(chunk.body)
         wanted, asked_at = self._inflight.pop(chunk.offset, (0, now))
         if length != wanted:
-            # The other outstanding requests will not line up with this chunk.
+            # The offsets of the other outstanding requests no longer line up with this chunk, so request the data
+            # again.
             self._ask_from_held()
         if length < wanted and self.held.length < self.length_total:
             self._chunk_bytes_max = length
@@ -176,7 +182,10 @@ class Receiver:
             self._resize(self._chunk_bytes)
 
     def _window_seconds(self, chunk_bytes: int) -> float:
-        """Estimate the transfer time of a full window of chunks. Using the median ignores pauses between bursts."""
+        """Estimate how long it takes to transfer a full window of chunks.
+
+        The estimate uses the median, so that pauses between bursts do not affect it.
+        """
         median = sorted(self._spacings)[len(self._spacings) // 2]
         return median * chunk_bytes * self._options.requests_inflight_max
 
@@ -188,15 +197,16 @@ class Receiver:
         self._inflight.clear()
 
     def content_is_wrong(self, now: float) -> None:
-        """Record that the complete file has the wrong digest, and start over once.
+        """Handle a digest mismatch in the completed file by restarting the transfer, at most once.
 
-        The file may have been damaged on this member. A second mismatch means that the sender's file is damaged,
-        and fetching it again would only delay a newer one that the leader may have by then.
+        The first mismatch may be caused by corruption on this member. A second mismatch means that the sender's file is
+        corrupt. Fetching it again would only delay the transfer of any newer checkpoint that the leader has created in
+        the meantime.
         """
         self._complete = b""
         self._restart()
         if self._was_wrong:
-            self._fail("the content does not have the digest that the sender names")
+            self._fail("the content does not match the digest reported by the sender")
             return
         self._was_wrong = True
         self._is_over = False
@@ -212,7 +222,7 @@ class Receiver:
         self._is_over = True
         self._error = error
 
-    # --- turns -----------------------------------------------------------------------------------
+    # --- event loop ------------------------------------------------------------------------------
 
     def ready(self, now: float) -> ReceiverReady:
         """Return the actions that have become due since the last call."""
@@ -233,7 +243,7 @@ class Receiver:
 
     def _connect(self, now: float) -> None:
         if self._retries > self._options.retries_max:
-            self._fail("the sender does not answer")
+            self._fail("the sender is not responding")
             return
         self._retries += 1
         self._next_retry = now + (1 + self._retries) * self._options.retry_seconds
@@ -243,7 +253,7 @@ class Receiver:
         self._ask_from_held()
 
     def _requests(self, now: float) -> list[SnapshotRequest]:
-        """Return enough requests to fill the window, or only one while the file's length is unknown."""
+        """Return enough requests to fill the window, or just one if the file size is not known yet."""
         options, snapshot = self._options, self.offer.snapshot
         end = self.length_total or self.held.length + self._chunk_bytes
         requests: list[SnapshotRequest] = []

@@ -1,18 +1,19 @@
-"""Decides which chunk of a checkpoint is sent to whom, and when; never touches a file or socket.
+"""Schedules the checkpoint chunks to send to each receiver. This module performs no file or network I/O.
 
-A checkpoint transfer must delay neither the log, which shares the disk, nor heartbeats, which share the network. So
-requests wait here for a *token bucket*. The bucket fills at the configured rate, up to one second's worth, and each
-chunk consumes its length. Receivers take turns.
+A checkpoint transfer competes with log writes for the disk and with heartbeats for the network, and must not delay
+either. Chunk requests are therefore rate-limited by a *token bucket*. The bucket fills at the configured rate, up to
+one second's worth of tokens, and each chunk consumes one token per byte. Receivers are served round-robin.
 
     rate 4 MiB/s, chunks of 1 MiB, two receivers with requests A1 A2 A3 and B1
 
-    0.00 s   A1 B1 A2 A3 leave: the bucket was full
-    0.25 s   room for one more
+    0.00 s   A1 B1 A2 A3 are sent, because the bucket was full
+    0.25 s   enough tokens for one more chunk
 
-A receiver is dropped, and its file closed, when it has been idle for a while or when its member reconnects. A
-member reconnects if it gets nothing, and its dead connections would otherwise use up the limits.
+A receiver is dropped and its file is closed when it has been idle for a while, or when the same member reconnects.
+Members reconnect whenever they stop receiving data, so their dead connections would otherwise exhaust the sender's
+limits.
 
-The sender must never queue more requests than its limits allow. A receiver repeats unanswered requests.
+The sender must never queue more requests than its limits allow. Receivers retry any request that gets no response.
 """
 
 from __future__ import annotations
@@ -28,22 +29,22 @@ from zetcd.messages.snapshot import SnapshotRequest
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class SendingOptions:
-    """Limits of a sender."""
+    """The sender's transfer limits."""
 
-    #: The rate limit for all receivers together.
+    #: The combined rate limit across all receivers.
     bytes_per_second: int
-    #: Maximum size of a chunk, even if a receiver asks for more.
+    #: Maximum chunk size, even if a receiver requests more.
     chunk_bytes: int
-    #: Maximum number of receivers at the same time.
+    #: Maximum number of concurrent receivers.
     receivers_max: int
-    #: Maximum number of waiting requests for one receiver.
+    #: Maximum number of queued requests per receiver.
     requests_max: int
-    #: Seconds without a request after which a receiver is forgotten.
+    #: A receiver is dropped after this many seconds without a request.
     idle_seconds: float
 
 
 class Due(NamedTuple):
-    """A request to answer now."""
+    """A request that is ready to be served."""
 
     #: Routing id of the receiver.
     receiver: bytes
@@ -53,7 +54,7 @@ class Due(NamedTuple):
 
 
 class _Waiting:
-    """The waiting requests of one receiver."""
+    """The queued requests from one receiver."""
 
     __slots__ = ("heard_at", "node_id", "requests")
 
@@ -66,22 +67,23 @@ class _Waiting:
 class Sender:
     """Schedules the chunks that one member sends to all its receivers.
 
-    Invariant: every receiver with requests appears exactly once in ``_turns``.
+    Invariant: every receiver with queued requests appears exactly once in ``_turns``.
     """
 
     def __init__(self, options: SendingOptions, now: float) -> None:
         self._options = options
         self._receivers: dict[bytes, _Waiting] = {}
         self._turns: deque[bytes] = deque()
-        #: Receivers that were dropped because their member reconnected. The next `take_idle` returns them.
+        #: Receivers that were dropped because the same member reconnected. They are returned by the next call to
+        #: `take_idle`.
         self._replaced: list[bytes] = []
-        # The bucket must hold at least one chunk, however low the rate is.
+        # The bucket must be able to hold at least one chunk, no matter how low the rate is.
         rate = options.bytes_per_second
         self._bucket = TokenBucket(rate, max(rate, options.chunk_bytes), now)
         self._bucket.tokens = float(rate)
 
     def step(self, receiver: bytes, request: SnapshotRequest, now: float) -> None:
-        """Queue a request. Requests beyond the limits are dropped, and the receiver repeats them."""
+        """Queue a request. Requests that exceed the limits are dropped, and the receiver will retry them."""
         waiting = self._receivers.get(receiver)
         if waiting is None:
             self._forget_connections_of(request.node_id)
@@ -102,7 +104,7 @@ class Sender:
                 self._replaced.append(receiver)
 
     def ready(self, now: float) -> list[Due]:
-        """Return the requests that may be answered now, in order."""
+        """Return the requests that can be served now, in order."""
         due: list[Due] = []
         while self._turns:
             receiver = self._turns[0]
@@ -117,7 +119,7 @@ class Sender:
         return due
 
     def take_idle(self, now: float) -> list[bytes]:
-        """Forget and return the receivers that have asked for nothing for a while, or were replaced."""
+        """Remove and return the receivers that have gone idle or were replaced by a new connection."""
         replaced, self._replaced = self._replaced, []
         idle = [
             receiver
@@ -129,13 +131,13 @@ class Sender:
         return replaced + idle
 
     def forget(self, receiver: bytes) -> None:
-        """Forget a receiver that is gone."""
+        """Remove a receiver that has disconnected."""
         waiting = self._receivers.pop(receiver, None)
         if waiting is not None and waiting.requests:
             self._turns.remove(receiver)
 
     def wake_at(self) -> float:
-        """Return when `ready` or `take_idle` is next due, or infinity if neither is."""
+        """Return when `ready` or `take_idle` should next be called, or infinity if nothing is pending."""
         if self._turns:
             request = self._receivers[self._turns[0]].requests[0]
             length = max(1, min(request.length_max, self._options.chunk_bytes))
@@ -145,7 +147,7 @@ class Sender:
 
     @property
     def receivers_count(self) -> int:
-        """Number of receivers being served."""
+        """The number of receivers currently being served."""
         return len(self._receivers)
 
     def check(self) -> None:

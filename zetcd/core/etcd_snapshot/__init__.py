@@ -1,20 +1,21 @@
-"""Converts between zetcd's tables and etcd's snapshot files, in both directions. This package is pure.
+"""Converts zetcd's tables to and from etcd snapshot files. This package has no side effects.
 
 How it works
-    `Export` writes the tables as a bbolt file that ``etcdutl snapshot restore`` can read. It works bucket by bucket,
-    and writes a limited number of records per step. `Import` reads such a file, from zetcd or etcd, into empty tables.
-    `status_of` reports the same as ``etcdutl snapshot status``.
+    `Export` writes the tables as a bbolt file that ``etcdutl snapshot restore`` can read. It processes one bucket at a
+    time and writes a limited number of records per step. `Import` loads a snapshot file created by zetcd or etcd into
+    empty tables. `status_of` reports the same information as ``etcdutl snapshot status``.
 
-        our table          etcd's bucket
+        zetcd table        etcd bucket
         rev                key        8-byte main, "_", 8-byte sub, "t" for a tombstone → KeyValue
         meta: state        meta       consistent_index, term, confState, storageVersion, compact revisions
         lease              lease      id → Lease
         alarm              alarm      AlarmMember →
         member             members    id in hex → JSON
-        auth               auth, authUsers, authRoles    on or off and revision, User, Role
-        index, lease_keys  no bucket: they follow from the records; etcd keeps them in memory
+        auth               auth, authUsers, authRoles    enabled flag and revision, User, Role
+        index, lease_keys  no bucket (derived from the records; etcd keeps them in memory)
 
-    A saved file ends with the SHA-256 of everything before it, so its size is 32 more than a multiple of 512.
+    A saved snapshot ends with a SHA-256 digest of the preceding data, so its size is always a multiple of 512 bytes
+    plus 32.
 
 Worked example: put a=1 (revision 2), delete a (3), put b=2 (4)
 
@@ -25,7 +26,8 @@ Worked example: put a=1 (revision 2), delete a (3), put b=2 (4)
               0000000000000004_0000000000000000    key "b" create 4 mod 4 version 1 value "2"
 
 Limits
-    An import does not finish a compaction that etcd had begun. The member resumes it afterwards, as etcd would.
+    An import does not complete a compaction that was in progress in etcd. The member resumes the compaction after the
+    import, just as etcd would.
 """
 
 from zetcd.core.etcd_snapshot.exporting import Export

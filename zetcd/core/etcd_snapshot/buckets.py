@@ -1,4 +1,4 @@
-"""The names of etcd's buckets and keys, and how revisions are written there."""
+"""Defines etcd's bucket and key names, and its encoding of revisions."""
 
 from __future__ import annotations
 
@@ -18,7 +18,7 @@ MEMBERS_REMOVED: Final = b"members_removed"
 AUTH: Final = b"auth"
 AUTH_USERS: Final = b"authUsers"
 AUTH_ROLES: Final = b"authRoles"
-#: zetcd's own bucket, present only if there are limits. etcd and its tools ignore unknown buckets.
+#: A zetcd-specific bucket that exists only if limits are configured. etcd and its tools ignore unknown buckets.
 LIMITS: Final = b"zetcdLimits"
 
 CONSISTENT_INDEX: Final = b"consistent_index"
@@ -33,7 +33,7 @@ AUTH_REVISION: Final = b"authRevision"
 
 #: Size of the digest at the end of a snapshot file.
 DIGEST_BYTES: Final = 32
-#: The data before the digest is a multiple of this size.
+#: The length of the data that precedes the digest is always a multiple of this size.
 SECTOR_BYTES: Final = 512
 
 _REVISION: Final = struct.Struct(">QcQ")
@@ -45,7 +45,7 @@ _SUB_MAX: Final = 2**32 - 1
 
 
 class BucketRevision(NamedTuple):
-    """The key of a record in bucket KEY."""
+    """The decoded key of a record in the KEY bucket."""
 
     main: Revision
     sub: int
@@ -53,20 +53,20 @@ class BucketRevision(NamedTuple):
 
 
 def encode_revision(main: Revision, sub: int = 0, *, is_tombstone: bool = False) -> bytes:
-    """Return the key of a record."""
+    """Encode a revision as a key for the KEY bucket."""
     return _REVISION.pack(main, _SEPARATOR, sub) + (_TOMBSTONE if is_tombstone else b"")
 
 
 def decode_revision(key: bytes) -> BucketRevision:
-    """Decode the key of a record.
+    """Decode a revision from a key in the KEY bucket.
 
     Raises:
         CorruptSnapshot: the key is malformed.
     """
     tail = key[_REVISION.size :]
     if len(key) < _REVISION.size or tail not in (b"", _TOMBSTONE):
-        raise CorruptSnapshot(f"{key!r} is not a revision")
+        raise CorruptSnapshot(f"{key!r} is not a valid revision")
     main, separator, sub = _REVISION.unpack_from(key)
     if separator != _SEPARATOR or main > _REVISION_MAX or sub > _SUB_MAX:
-        raise CorruptSnapshot(f"{key!r} is not a revision")
+        raise CorruptSnapshot(f"{key!r} is not a valid revision")
     return BucketRevision(main, sub, bool(tail))

@@ -1,11 +1,12 @@
-"""Reads etcd's write-ahead log, to find changes that its store does not have yet.
+"""Reads etcd's write-ahead log to find changes that have not reached etcd's store yet.
 
-etcd acknowledges a write when the log has it, and commits its store up to 100 ms later. After a kill it recovers
-the difference from the log. A file of the log is a series of frames:
+etcd acknowledges a write once it is in the log, but commits it to the store up to 100 ms later. If etcd is killed in
+between, it recovers the missing writes from the log. Each log file is a sequence of frames:
 
-    length (8 bytes, little-endian; the top byte has the padding) | walpb.Record | padding to 8 bytes
+    length (8 bytes, little-endian; top byte = padding size) | walpb.Record | padding to 8 bytes
 
-The log's commit index is unreliable, because etcd does not sync it. So any entry may have been acknowledged.
+etcd does not sync the commit index to disk, so the value in the log is unreliable and any entry may have been
+acknowledged.
 """
 
 from __future__ import annotations
@@ -18,15 +19,16 @@ from zetcd.common.varint import read_fields
 from zetcd.core.etcd_snapshot import buckets
 from zetcd.core.etcd_snapshot.bolt import BoltReader
 
-#: The name of a log file: its sequence number and first index, both in hexadecimal.
+#: Matches a log file name, which consists of a sequence number and the file's first index, both in hexadecimal.
 FILE_NAME: Final = re.compile(r"[0-9a-f]{16}-([0-9a-f]{16})\.wal", re.ASCII)
 _LENGTH_BYTES: Final = 8
-#: An upper bound on the size of a valid record. etcd's log files are 64 MB, but their last record may run past that.
+#: An upper bound on the size of a valid record. etcd's log files are 64 MB, but the last record in a file may extend
+#: beyond that size.
 _RECORD_BYTES_MAX: Final = 1 << 30
-#: Types of walpb.Record.
+#: Values of the type field in a walpb.Record.
 _ENTRY, _SNAPSHOT = 2, 5
-#: The fields of InternalRaftRequest that change imported data: put, delete, transaction, compaction, lease grant and
-#: revoke, enabling and disabling authentication, and changes to users and roles.
+#: Field numbers of the InternalRaftRequest operations that modify the data being imported: put, delete, transaction,
+#: compaction, lease grant and revoke, enabling and disabling authentication, and changes to users and roles.
 _CHANGES: Final = frozenset(
     (4, 5, 6, 7, 8, 9, 1000, 1011, 1100, 1102, 1103, 1104, 1105, 1200, 1201, 1203, 1204)
 )
@@ -35,30 +37,30 @@ Read = Callable[[int], bytes]
 
 
 class Unapplied(NamedTuple):
-    """The part of etcd's log that its store has not applied."""
+    """A summary of the entries in etcd's log that have not been applied to its store."""
 
     #: Number of entries that change keys, leases or users.
     changes: int
-    #: Whether the log starts after a snapshot that the store has not loaded.
+    #: Whether the log starts after a snapshot that has not been loaded into the store.
     is_behind_snapshot: bool
-    #: Last index of the log; 0 if the log has neither entries nor snapshots.
+    #: The last index in the log, or 0 if the log contains no entries or snapshots.
     last_index: int
 
 
 def consistent_index(reader: BoltReader) -> int:
-    """Return the index of the last entry that etcd's store has."""
+    """Return the index of the last log entry that was applied to etcd's store."""
     return int.from_bytes(reader.get(buckets.META, buckets.CONSISTENT_INDEX) or b"", "big")
 
 
 def files_after(names: Iterable[str], index: int) -> list[str]:
-    """Return those files of a log, in order, that may have entries after ``index``."""
+    """Return the sorted names of the log files that may contain entries after ``index``."""
     matches = [match for name in sorted(names) if (match := FILE_NAME.fullmatch(name))]
     earlier = [place for place, match in enumerate(matches) if int(match[1], 16) <= index]
     return [match[0] for match in matches[max(earlier, default=0) :]]
 
 
 def unapplied(files: Iterable[Read], index: int) -> Unapplied:
-    """Summarize the entries after ``index`` in the ``files`` of a log."""
+    """Read the log ``files`` and summarize the entries after ``index``."""
     changes: list[int] = []
     snapshot_index = last_index = 0
     for read in files:
@@ -67,7 +69,7 @@ def unapplied(files: Iterable[Read], index: int) -> Unapplied:
                 snapshot_index = max(snapshot_index, _number(fields, 1))
                 continue
             last_index = _number(fields, 3)
-            # A later leader's entry replaces the one at its index, and all that follow.
+            # An entry from a newer leader overwrites all existing entries from its index onward.
             while changes and changes[-1] >= last_index:
                 changes.pop()
             if last_index > index and _is_change(fields):
@@ -100,7 +102,7 @@ def _is_change(entry: dict[int, int | bytes]) -> bool:
         request = read_fields(_bytes(entry, 4))
     except ValueError:
         return True
-    # Requests of the v2 API reuse the same field numbers. They are recognized by the method name in field 2.
+    # v2 API requests use the same field numbers, but can be recognized by the method name in field 2.
     is_v2 = any(field == 2 and value in (b"PUT", b"QGET", b"SYNC") for field, value in request)
     return not is_v2 and any(field in _CHANGES for field, _ in request)
 

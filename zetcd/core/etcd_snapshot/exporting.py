@@ -1,4 +1,4 @@
-"""Writes our tables as etcd's buckets."""
+"""Exports zetcd's tables as etcd buckets."""
 
 from __future__ import annotations
 
@@ -28,15 +28,15 @@ from zetcd.core.mvcc.revision import TOMBSTONE, unpack_key
 from zetcd.core.mvcc.state import StoreState, load_state
 from zetcd.messages.cluster import Member
 
-#: Number of records in one step, which takes about half a millisecond.
+#: Number of records to export per step. A step takes about half a millisecond.
 STEP_RECORDS: Final = 100
 _BIG_ENDIAN_BYTES: Final = 8
-#: Keys with their values.
+#: A sequence of key-value pairs.
 Pairs = Iterable[tuple[bytes, bytes]]
 
 
 class Export:
-    """An export to one file. Call `step` until it returns the file's size."""
+    """Exports the store to a file incrementally. Call `step` until it returns the file size."""
 
     def __init__(
         self,
@@ -45,9 +45,10 @@ class Export:
         state: StoreState | None = None,
         slices: Iterator[Pairs] | None = None,
     ) -> None:
-        """Export the state in ``transaction``, which must stay open until the export ends.
+        """Prepare to export from ``transaction``, which must remain open until the export is complete.
 
-        If ``slices`` of the records and the matching ``state`` are given, the transaction may be closed immediately.
+        If ``slices`` supplies the records and ``state`` is the matching store state, the transaction may be closed
+        immediately.
         """
         self._transaction = transaction
         self._writer = BoltWriter(pwrite)
@@ -70,7 +71,7 @@ class Export:
         self._steps = self._run({**found, buckets.KEY: map(_records, slices)})
 
     def step(self) -> int | None:
-        """Write the next records, and return the file's size once it is complete."""
+        """Write the next batch of records. Return the file size once the export is complete."""
         return next(self._steps)
 
     def _run(self, found: dict[bytes, Iterator[Pairs]]) -> Iterator[int | None]:

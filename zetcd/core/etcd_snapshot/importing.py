@@ -1,4 +1,4 @@
-"""Imports etcd's buckets into zetcd's tables. The file may be damaged, or may not be an etcd store."""
+"""Imports etcd's buckets into zetcd's tables. The input file may be damaged, or not an etcd store at all."""
 
 from __future__ import annotations
 
@@ -31,7 +31,7 @@ from zetcd.core.mvcc.revision import (
 from zetcd.core.mvcc.state import StoreState
 from zetcd.errors import CorruptSnapshot, InvalidArgument
 
-#: Number of records to import in each step. A step is one transaction.
+#: Number of records to import per step. Each step runs in its own transaction.
 STEP_RECORDS: Final = 2_000
 _STORAGE_VERSION_MAX: Final = (3, 7)
 _REVISION_MAX: Final = 2**63 - 1
@@ -39,16 +39,19 @@ _REVISION_MAX: Final = 2**63 - 1
 
 @dataclass(frozen=True, slots=True)
 class ImportOptions:
-    """The adjustments that an import makes to revisions."""
+    """Options that control how revisions are adjusted during an import."""
 
-    #: Added to the latest revision, so that clients with caches see no revision twice.
+    #: The amount to add to the latest revision, so that clients with caches never see a revision reused.
     bump_revision: int = 0
-    #: Whether to compact at the bumped revision, so that watches of old revisions are notified.
+    #: Whether to mark the bumped revision as compacted, so that clients watching older revisions are notified.
     mark_compacted: bool = False
 
 
 def _check_version(reader: BoltReader) -> None:
-    """Refuse a later storage version, whose additions would be lost. etcd before 3.6 stores no version."""
+    """Reject a file with a newer storage version, because any data added by that version would be lost.
+
+    Releases before etcd 3.6 do not record a storage version.
+    """
     text = (reader.get(buckets.META, buckets.STORAGE_VERSION) or b"")[:32].decode(
         "ascii", "replace"
     )
@@ -56,23 +59,23 @@ def _check_version(reader: BoltReader) -> None:
     if found is not None and found > _STORAGE_VERSION_MAX:
         known = ".".join(map(str, _STORAGE_VERSION_MAX))
         raise InvalidArgument(
-            f"the file has etcd's storage version {found[0]}.{found[1]}, and zetcd reads up to {known}. "
-            f"Upgrade zetcd, or downgrade that etcd to {known} first"
+            f"the file uses etcd storage version {found[0]}.{found[1]}, but zetcd only supports versions up to "
+            f"{known}. Upgrade zetcd, or downgrade the source etcd cluster to {known} first"
         )
 
 
 class Import:
-    """An import of one file into empty tables. Call `step` until it returns the state.
+    """Imports a file into empty tables incrementally. Call `step` until it returns the store's state.
 
     Alarms and members are not imported, because they belong to the old cluster.
     """
 
     def __init__(self, reader: BoltReader, backend: Backend, options: ImportOptions) -> None:
-        """Read from ``reader``.
+        """Prepare to import from ``reader``.
 
         Raises:
             CorruptSnapshot: the file is damaged.
-            InvalidArgument: a later etcd wrote it.
+            InvalidArgument: the file was written by a newer, unsupported version of etcd.
         """
         _check_version(reader)
         self._reader = reader
@@ -82,7 +85,7 @@ class Import:
         self._steps = self._run()
 
     def step(self) -> StoreState | None:
-        """Import the next records. At the end, return the store's state without saving it."""
+        """Import the next batch of records. After the last batch, return the store's state without saving it."""
         return next(self._steps)
 
     def _run(self) -> Iterator[StoreState | None]:
@@ -90,7 +93,9 @@ class Import:
             for key, value in self._reader.bucket(buckets.LEASE):
                 lease = decode_lease(value)
                 if lease.ttl < 0 or int.from_bytes(key, "big", signed=True) != lease.id:
-                    raise CorruptSnapshot(f"lease {key!r} has another id in its record")
+                    raise CorruptSnapshot(
+                        f"the record for lease {key!r} contains a different lease id"
+                    )
                 left = max(lease.remaining_ttl, 0)
                 save_lease(
                     transaction, Lease(lease.id, lease.ttl, left, is_inherited=lease.is_inherited)
@@ -112,7 +117,7 @@ class Import:
     def _add(
         self, transaction: WriteTransaction, revision: BucketRevision, kv: StoredKeyValue
     ) -> None:
-        """Add a record and its index entry, and update the keys of leases."""
+        """Import a record and its index entry, and update the key's lease attachment."""
         main, sub, is_tombstone = revision
         if not kv.key:
             # etcdutl leaves this placeholder record when it bumps the revision.
@@ -123,7 +128,9 @@ class Import:
             or not 0 < kv.create_revision <= main
             or not 0 < kv.version <= _REVISION_MAX
         ):
-            raise CorruptSnapshot(f"revision {main} has a record of revision {kv.mod_revision}")
+            raise CorruptSnapshot(
+                f"the record stored at revision {main} is inconsistent (its mod revision is {kv.mod_revision})"
+            )
         self._last = revision
         place = index_key(kv.key)
         lease_keys = transaction.table(Table.LEASE_KEYS)
@@ -131,9 +138,9 @@ class Import:
         before = index.find(place)
         if before is not None and before[ENTRY_FLAGS] & HAS_LEASE:
             record = rev.get(record_key_of(before))
-            assert record is not None, "index entry without its record"
+            assert record is not None, "an index entry refers to a missing record"
             lease_keys.discard(pack_lease(lease_of(record)), place)
-        # As in etcd, keys whose lease no longer exists stay attached to it and never expire.
+        # As in etcd, a key whose lease no longer exists keeps its lease id and never expires.
         lease = 0 if is_tombstone else kv.lease
         flags = TOMBSTONE if is_tombstone else HAS_LEASE if lease else 0
         create_revision, version = (0, 0) if is_tombstone else (kv.create_revision, kv.version)
@@ -144,13 +151,15 @@ class Import:
             lease_keys.add(pack_lease(lease), place)
 
     def _state(self) -> StoreState:
-        """Return the store's state. The caller sets the log indices."""
+        """Return the state of the imported store. The caller must fill in the log indices."""
         scheduled = self._compact_revision(buckets.SCHEDULED_COMPACT)
         finished = self._compact_revision(buckets.FINISHED_COMPACT)
         current = max(1, self._last.main, scheduled, finished)
         compact = max(scheduled, finished)
         if current + self._options.bump_revision > _REVISION_MAX:
-            raise CorruptSnapshot(f"revision {current} cannot be raised by that much")
+            raise CorruptSnapshot(
+                f"bumping revision {current} by the requested amount would exceed the maximum revision"
+            )
         current += self._options.bump_revision
         if self._options.mark_compacted:
             compact = current

@@ -10,7 +10,7 @@ from zetcd.errors import CorruptSnapshot
 
 
 class EtcdMember(msgspec.Struct, frozen=True):
-    """One record of the bucket ``members``."""
+    """A record in etcd's ``members`` bucket."""
 
     id: int
     peer_urls: tuple[str, ...] = msgspec.field(default=(), name="peerURLs")
@@ -20,7 +20,7 @@ class EtcdMember(msgspec.Struct, frozen=True):
 
 
 def voters_of(reader: BoltReader) -> tuple[EtcdMember, ...]:
-    """Return the voters that have started, sorted by name. The result is empty if a record cannot be decoded.
+    """Return the started voters sorted by name, or an empty result if any member record cannot be decoded.
 
     Raises:
         CorruptSnapshot: the file is damaged.
@@ -35,7 +35,7 @@ def voters_of(reader: BoltReader) -> tuple[EtcdMember, ...]:
 
 
 def member_ids_of(reader: BoltReader) -> tuple[int, ...]:
-    """Return the ids of all members, ascending.
+    """Return the ids of all members in ascending order.
 
     Raises:
         CorruptSnapshot: the file is damaged.
@@ -43,11 +43,11 @@ def member_ids_of(reader: BoltReader) -> tuple[int, ...]:
     try:
         return tuple(sorted([int(key, 16) for key, _ in reader.bucket(buckets.MEMBERS)]))
     except ValueError as error:
-        raise CorruptSnapshot(f"a member's id does not decode: {error}") from None
+        raise CorruptSnapshot(f"cannot decode a member id: {error}") from None
 
 
 def initial_cluster_of(members: tuple[EtcdMember, ...]) -> str:
-    """Format ``members`` as a value for ``initial-cluster``. Duplicate names are extended with member ids."""
+    """Format ``members`` as an ``initial-cluster`` value, appending the member id to any duplicate name."""
     names = [each.name for each in members]
     return ",".join(
         f"{name_in(each, names)}={url}" for each in members for url in sorted(each.peer_urls)

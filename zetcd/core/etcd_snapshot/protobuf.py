@@ -1,7 +1,7 @@
-"""The three protobuf messages in etcd's buckets: KeyValue, Lease, AlarmMember.
+"""Implements the three protobuf messages stored in etcd's buckets: KeyValue, Lease and AlarmMember.
 
-They are encoded by hand, because they hold only numbers and bytes, and so that imports and exports need not load a
-gateway's protobuf modules.
+The messages contain only integers and bytes, so they are encoded by hand. This avoids loading the gateway's protobuf
+modules for an import or export.
 """
 
 from __future__ import annotations
@@ -11,12 +11,12 @@ from typing import Final, NamedTuple
 from zetcd.common.varint import bytes_field, number_field, read_fields, signed
 from zetcd.errors import CorruptSnapshot
 
-#: The number of zetcd's own lease field, far above any that etcd is likely to add.
+#: Field number of a zetcd-specific lease field. It is far higher than any number that etcd is likely to use.
 _INHERITED_FIELD: Final = 100
 
 
 class StoredKeyValue(NamedTuple):
-    """mvccpb.KeyValue."""
+    """The fields of an mvccpb.KeyValue message."""
 
     key: bytes
     create_revision: int = 0
@@ -27,24 +27,25 @@ class StoredKeyValue(NamedTuple):
 
 
 class StoredLease(NamedTuple):
-    """leasepb.Lease."""
+    """The fields of a leasepb.Lease message."""
 
     id: int
     ttl: int
     remaining_ttl: int = 0
-    #: Whether the lease predates a forced promotion, and cannot be renewed. etcd ignores this field.
+    #: Whether the lease was granted before a standby was forcibly promoted, and therefore cannot be renewed. etcd
+    #: ignores this field.
     is_inherited: bool = False
 
 
 class StoredAlarm(NamedTuple):
-    """etcdserverpb.AlarmMember."""
+    """The fields of an etcdserverpb.AlarmMember message."""
 
     member_id: int
     alarm: int
 
 
 def encode_key_value(kv: StoredKeyValue) -> bytes:
-    """Return the bytes of a KeyValue."""
+    """Encode a KeyValue."""
     return b"".join(
         (
             _optional_bytes(1, kv.key),
@@ -75,7 +76,7 @@ def decode_key_value(content: bytes) -> StoredKeyValue:
 
 
 def encode_lease(lease: StoredLease) -> bytes:
-    """Return the bytes of a Lease."""
+    """Encode a Lease."""
     return (
         number_field(1, lease.id)
         + number_field(2, lease.ttl)
@@ -96,7 +97,7 @@ def decode_lease(content: bytes) -> StoredLease:
 
 
 def encode_alarm(alarm: StoredAlarm) -> bytes:
-    """Return the bytes of an AlarmMember."""
+    """Encode an AlarmMember."""
     return number_field(1, alarm.member_id) + number_field(2, alarm.alarm)
 
 
@@ -112,7 +113,7 @@ def _decode(content: bytes) -> tuple[dict[int, int], dict[int, bytes]]:
     try:
         fields = read_fields(content)
     except ValueError as error:
-        raise CorruptSnapshot(f"a record does not decode: {error}") from None
+        raise CorruptSnapshot(f"cannot decode a record: {error}") from None
     numbers = {field: value for field, value in fields if isinstance(value, int)}
     strings = {field: value for field, value in fields if isinstance(value, bytes)}
     return numbers, strings

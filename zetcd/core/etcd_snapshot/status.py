@@ -15,26 +15,27 @@ from zetcd.core.etcd_snapshot.buckets import decode_revision
 from zetcd.core.etcd_snapshot.protobuf import decode_key_value
 from zetcd.errors import Compacted, CorruptSnapshot, FutureRev
 
-#: Pairs are hashed in chunks of this size, because a call costs more than hashing a small pair.
+#: Key-value pairs are hashed in chunks of this size, because the overhead of a call exceeds the cost of hashing a small
+#: pair.
 _CHUNK_BYTES: Final = 64 * 1024
 
 
 class SnapshotStatus(NamedTuple):
-    """The values that ``etcdutl snapshot status`` shows."""
+    """The values reported by ``etcdutl snapshot status``."""
 
-    #: CRC-32C of all names, keys and values.
+    #: CRC-32C of all bucket names, keys and values.
     hash: int
     revision: Revision
-    #: Number of keys that are not deleted.
+    #: Number of keys, excluding deleted ones.
     total_key: int
-    #: Size in bytes of all pages.
+    #: Total size of all pages, in bytes.
     total_size: int
-    #: etcd's storage version, or "" before etcd 3.6.
+    #: etcd's storage version, or "" if the file predates etcd 3.6.
     version: str
 
 
 class SnapshotHash(NamedTuple):
-    """The values that ``etcdutl hashkv`` shows."""
+    """The values reported by ``etcdutl hashkv``."""
 
     hash: int
     hash_revision: Revision
@@ -42,7 +43,7 @@ class SnapshotHash(NamedTuple):
 
 
 class _Crc:
-    """CRC-32C of many small chunks."""
+    """Computes a CRC-32C over many small chunks by hashing them in batches."""
 
     def __init__(self) -> None:
         self._crc = 0
@@ -64,14 +65,15 @@ class _Crc:
 
 
 def status_of(reader: BoltReader) -> SnapshotStatus:
-    """Read a whole snapshot file, and return its status.
+    """Read an entire snapshot file and return its status.
 
     Raises:
         CorruptSnapshot: the file is damaged.
     """
     crc = _Crc()
     revision = 0
-    # Keys are stored as short hashes to save memory. A rare collision lowers the count by one.
+    # Track short hashes instead of full keys to save memory. In the rare case of a collision, the key count is too low
+    # by one.
     live: set[bytes] = set()
     for name in reader.names():
         crc.add(name)
@@ -88,11 +90,11 @@ def status_of(reader: BoltReader) -> SnapshotStatus:
 
 
 def hash_kv(reader: BoltReader, revision: Revision = 0) -> SnapshotHash:
-    """Return etcd's HashKV of a file up to a revision, where 0 means the latest.
+    """Compute etcd's HashKV for a snapshot file up to ``revision``, or up to the latest revision if it is 0.
 
     Raises:
-        CorruptSnapshot: the file is damaged, or a compaction of it is not finished.
-        FutureRev, Compacted: it does not have that revision.
+        CorruptSnapshot: the file is damaged or contains an unfinished compaction.
+        FutureRev, Compacted: the file does not contain the requested revision.
     """
     compacted = [
         reader.get(buckets.META, key) or buckets.encode_revision(0)
@@ -101,7 +103,8 @@ def hash_kv(reader: BoltReader, revision: Revision = 0) -> SnapshotHash:
     scheduled, finished = (decode_revision(each).main for each in compacted)
     if scheduled != finished:
         raise CorruptSnapshot(
-            f"a compaction at revision {scheduled} is not finished; restore the file to hash it"
+            f"the file contains an unfinished compaction at revision {scheduled}; restore the file to compute "
+            "its hash"
         )
     if 0 < revision < finished:
         raise Compacted
@@ -119,7 +122,10 @@ def hash_kv(reader: BoltReader, revision: Revision = 0) -> SnapshotHash:
 def _changes_since(
     reader: BoltReader, compact_revision: Revision, revision: Revision
 ) -> tuple[Revision, dict[bytes, bool]]:
-    """Return the latest revision and, for each key changed since the compaction, whether it is deleted."""
+    """Return the latest revision and the keys that have changed since the last compaction.
+
+    Each key is mapped to True if it has been deleted.
+    """
     latest = 0
     changed: dict[bytes, bool] = {}
     for key, value in reader.bucket(buckets.KEY):
@@ -137,8 +143,8 @@ def _hash_records(
 ) -> int:
     """Hash the records up to ``revision``.
 
-    As in etcd, a record that survived the compaction counts only if it is still its key's newest at ``revision``. This
-    rule does not apply if no key is left at all.
+    As in etcd, a record that survived compaction is included in the hash only if it is still the latest version of its
+    key at ``revision``. This rule does not apply if all keys have been deleted.
     """
     counted, everything = _Crc(), _Crc()
     has_live = not all(changed.values())

@@ -1,6 +1,7 @@
-"""Converts users and roles to and from etcd's buckets ``auth``, ``authUsers`` and ``authRoles``.
+"""Converts users and roles to and from etcd's ``auth``, ``authUsers`` and ``authRoles`` buckets.
 
-Limits go into zetcd's own bucket. The token key and `User.since` are omitted, so an import invalidates all tokens.
+Limits are stored in a zetcd-specific bucket. The token key and `User.since` are not exported, so an import invalidates
+all tokens.
 """
 
 from __future__ import annotations
@@ -22,7 +23,7 @@ from zetcd.messages.standby import ReplayedUsers
 
 _ON: Final = b"\x01"
 _REVISION_BYTES: Final = 8
-#: Fields of User, UserAddOptions, Role and Permission.
+#: Protobuf field numbers for User, UserAddOptions, Role and Permission.
 _NAME, _PASSWORD, _ROLES, _OPTIONS = 1, 2, 3, 4
 _NO_PASSWORD: Final = 1
 _PERMISSIONS: Final = 2
@@ -33,7 +34,7 @@ _decode_limit: Final = decoder_of(Limit).decode
 
 
 def state_pairs(transaction: ReadTransaction) -> Pairs:
-    """Yield the pairs of the bucket ``auth``."""
+    """Yield the key-value pairs for the ``auth`` bucket."""
     state = AuthTables(transaction).state()
     if state.is_enabled:
         yield buckets.AUTH_ENABLED, _ON
@@ -41,17 +42,17 @@ def state_pairs(transaction: ReadTransaction) -> Pairs:
 
 
 def user_pairs(transaction: ReadTransaction) -> Pairs:
-    """Yield the pairs of the bucket ``authUsers``."""
+    """Yield the key-value pairs for the ``authUsers`` bucket."""
     return ((each.name.encode(), encode_user(each)) for each in AuthTables(transaction).users())
 
 
 def role_pairs(transaction: ReadTransaction) -> Pairs:
-    """Yield the pairs of the bucket ``authRoles``."""
+    """Yield the key-value pairs for the ``authRoles`` bucket."""
     return ((each.name.encode(), encode_role(each)) for each in AuthTables(transaction).roles())
 
 
 def limits_bucket(transaction: ReadTransaction) -> list[tuple[bytes, Pairs]]:
-    """Return the name and pairs of zetcd's limits bucket, or nothing if there are no limits."""
+    """Return the name and contents of zetcd's limits bucket, or an empty list if no limits are configured."""
     pairs = [
         (b"%08d" % number, encode_limit(each))
         for number, each in enumerate(AuthTables(transaction).limits())
@@ -63,12 +64,12 @@ def users_of(reader: BoltReader) -> ReplayedUsers:
     """Read the auth state, users, roles and limits from a snapshot.
 
     Raises:
-        CorruptSnapshot: a record does not decode.
-        InvalidArgument: a name is longer than zetcd can store.
+        CorruptSnapshot: a record cannot be decoded.
+        InvalidArgument: a user or role name is too long for zetcd to store.
     """
     is_enabled = reader.get(buckets.AUTH, buckets.AUTH_ENABLED) == _ON
     packed = reader.get(buckets.AUTH, buckets.AUTH_REVISION) or b""
-    # As in etcd, a missing revision counts as 1.
+    # As in etcd, a missing revision defaults to 1.
     revision = int.from_bytes(packed, "big") or 1
     users, roles = [], []
     for key, value in reader.bucket(buckets.AUTH_USERS):
@@ -86,12 +87,12 @@ def _limit_of(content: bytes) -> Limit:
         limit = _decode_limit(content)
         check_limit(limit)
     except (*DECODE_ERRORS, InvalidArgument) as error:
-        raise CorruptSnapshot(f"a limit does not decode: {error}") from None
+        raise CorruptSnapshot(f"cannot decode a limit: {error}") from None
     return limit
 
 
 def import_users(reader: BoltReader, transaction: WriteTransaction) -> None:
-    """Import the users, roles and limits of a snapshot. This raises the same exceptions as `users_of`."""
+    """Import users, roles and limits from a snapshot. See `users_of` for the exceptions that may be raised."""
     found, tables = users_of(reader), WritableAuthTables(transaction)
     state = AuthState(found.is_enabled, found.revision)
     if state != AuthState():
@@ -103,15 +104,15 @@ def import_users(reader: BoltReader, transaction: WriteTransaction) -> None:
     for limit in found.limits:
         tables.save_limit(limit)
         if limit.keys or limit.stored_bytes:
-            # The keys are counted after the member starts. The count must skip compacted tombstones, because members
-            # remove them at different times.
+            # Usage is counted after the member starts. The count must skip compacted tombstones, because each member
+            # removes them at a different time.
             use = StoredUse(place=limit.prefix, skips_compacted=not limit.user)
             tables.save_use(holder_of(limit), use)
 
 
 def _check(key: bytes, name: str) -> None:
     if key != name.encode():
-        raise CorruptSnapshot(f"{key!r} has another name in its record")
+        raise CorruptSnapshot(f"the record for {key!r} contains a different name")
     check_name(name)
 
 
@@ -119,7 +120,7 @@ def _check(key: bytes, name: str) -> None:
 
 
 def encode_user(user: User) -> bytes:
-    """Return the bytes of an authpb.User."""
+    """Encode an authpb.User."""
     return b"".join(
         (
             bytes_field(_NAME, user.name.encode()),
@@ -131,7 +132,7 @@ def encode_user(user: User) -> bytes:
 
 
 def decode_user(content: bytes, *, since: int) -> User:
-    """Decode an authpb.User, treating its password as set at the auth revision ``since``.
+    """Decode an authpb.User, recording ``since`` as the auth revision at which its password was set.
 
     Raises:
         CorruptSnapshot: the message is malformed.
@@ -147,11 +148,11 @@ def decode_user(content: bytes, *, since: int) -> User:
             since=since,
         )
     except ValueError as error:
-        raise CorruptSnapshot(f"a user does not decode: {error}") from None
+        raise CorruptSnapshot(f"cannot decode a user: {error}") from None
 
 
 def encode_role(role: Role) -> bytes:
-    """Return the bytes of an authpb.Role."""
+    """Encode an authpb.Role."""
     name = bytes_field(_NAME, role.name.encode())
     return name + b"".join(
         [bytes_field(_PERMISSIONS, _encode_permission(each)) for each in role.permissions]
@@ -176,7 +177,7 @@ def decode_role(content: bytes) -> Role:
         permissions = tuple(map(_decode_permission, fields.get(_PERMISSIONS, ())))
         return Role(_last(fields, _NAME).decode(), permissions)
     except ValueError as error:
-        raise CorruptSnapshot(f"a role does not decode: {error}") from None
+        raise CorruptSnapshot(f"cannot decode a role: {error}") from None
 
 
 def _decode_permission(content: bytes) -> Permission:

@@ -1,7 +1,7 @@
-"""Finds the leases that are due. This is cheap as long as most leases are renewed in time.
+"""A priority queue for finding leases that are due, efficient as long as most leases are renewed in time.
 
-The queue is a heap of (time, id) items with lazy deletion. Postponing a lease, as a keep-alive does, only records the
-new time. The stale item is reinserted when it reaches the top of the heap.
+The queue is a heap of (time, id) items with lazy deletion. When a lease is postponed, for example by a keep-alive, the
+new time is recorded but the heap is not updated. The stale item is reinserted when it reaches the top of the heap.
 """
 
 from __future__ import annotations
@@ -11,24 +11,24 @@ from typing import Final
 
 from zetcd.common.scalars import LeaseID
 
-#: Number of extra stale items that are tolerated before the heap is rebuilt.
+#: Number of additional stale items allowed in the heap before it is rebuilt.
 _STALE_ITEMS_MAX: Final = 64
 
 
 class LeaseQueue:
-    """Leases by the time at which they are due, in seconds.
+    """A queue of leases ordered by due time, in seconds.
 
     Invariants:
-        - Every id in ``_due`` has an item in the heap at or before its time.
-        - The heap has at most twice as many items as there are ids, plus a few.
+        - Every lease in ``_due`` has a heap item that is scheduled no later than the lease's due time.
+        - The heap size is at most twice the number of leases, plus a small constant.
     """
 
     __slots__ = ("_due", "_heap", "_queued")
 
     def __init__(self) -> None:
-        #: When each lease is due.
+        #: The time at which each lease is due.
         self._due: dict[LeaseID, float] = {}
-        #: The time of each lease's earliest item in the heap.
+        #: Maps each lease to the due time of its earliest heap item.
         self._queued: dict[LeaseID, float] = {}
         self._heap: list[tuple[float, LeaseID]] = []
 
@@ -39,7 +39,7 @@ class LeaseQueue:
         return lease in self._due
 
     def push(self, lease: LeaseID, due: float) -> None:
-        """Add a lease, or move it to another time."""
+        """Add a lease to the queue, or reschedule it if it is already queued."""
         self._due[lease] = due
         queued = self._queued.get(lease)
         if queued is None or due < queued:
@@ -57,7 +57,7 @@ class LeaseQueue:
         self._heap.clear()
 
     def next_due(self) -> float | None:
-        """Return when the first lease is due, or None."""
+        """Return the earliest due time, or None if the queue is empty."""
         self._settle()
         return self._heap[0][0] if self._heap else None
 
@@ -79,12 +79,12 @@ class LeaseQueue:
         items = set(self._heap)
         for lease, due in sorted(self._due.items()):
             queued = self._queued[lease]
-            assert queued <= due, "an item would come too late"
-            assert (queued, lease) in items, "a lease without an item"
+            assert queued <= due, "a heap item is scheduled later than its lease's due time"
+            assert (queued, lease) in items, "a queued lease is missing from the heap"
         assert len(self._heap) <= 2 * len(self._due) + _STALE_ITEMS_MAX + 1
 
     def _settle(self) -> None:
-        """Drop or requeue stale items until the top of the heap shows a lease's real due time."""
+        """Drop or requeue stale items until the item at the top of the heap is up to date."""
         while self._heap:
             time, lease = self._heap[0]
             due = self._due.get(lease)
@@ -101,7 +101,7 @@ class LeaseQueue:
                 heappush(self._heap, (due, lease))
 
     def _rebuild_if_stale(self) -> None:
-        """Drop stale items when they outnumber the leases."""
+        """Rebuild the heap if it contains more stale items than leases."""
         if len(self._heap) <= 2 * len(self._due) + _STALE_ITEMS_MAX:
             return
         self._queued = dict(self._due)

@@ -1,13 +1,13 @@
-"""Tracks leases: which exist, which have expired, and what to checkpoint.
+"""Tracks all leases, and determines which have expired and which need a checkpoint.
 
-The lessor is pure. Time is an argument, in seconds of a monotonic clock that never stops. The store tracks the keys of
-leases, and the caller turns revocations into log entries.
+The lessor has no side effects. The caller passes in the time, in seconds, from a monotonic clock that never pauses. The
+store tracks which keys are attached to each lease, and the caller converts revocations into log entries.
 
-The state has two parts:
-* The replicated part is the same on every member at the same index. `grant`, `revoke` and `checkpoint` change it while
-  the log is applied.
-* The expiry timers exist only on the leader, between `promote` and `demote`. `expired` only returns the revocations to
-  propose, and never changes the replicated part.
+The lessor's state has two parts:
+* The replicated state is identical on all members at a given log index. It is modified by `grant`, `revoke` and
+  `checkpoint` as log entries are applied.
+* The expiry timers exist only on the leader, between the calls to `promote` and `demote`. `expired` returns the
+  revocations to propose, but never modifies the replicated state.
 """
 
 from __future__ import annotations
@@ -23,49 +23,51 @@ from zetcd.core.lease.lease_queue import LeaseQueue
 from zetcd.errors import InvalidArgument, LeaseExist, LeaseNotFound, LeaseTTLTooLarge
 from zetcd.messages.lease import LeaseCheckpoint
 
-#: Greatest TTL in seconds, as in etcd.
+#: Maximum TTL in seconds, as in etcd.
 TTL_SECONDS_MAX: Final = 9_000_000_000
 _LEASE_ID_MAX: Final = 2**63 - 1
-#: Number of lease timers that a new leader starts in one step, which takes about ten milliseconds.
+#: Number of lease timers that a new leader starts per step. A step takes about ten milliseconds.
 START_SLICE: Final = 4_096
 
 
 @dataclass(slots=True)
 class Lease:
-    """One lease. Mutated by the lessor only."""
+    """The state of a lease. Only the lessor may modify it."""
 
     id: LeaseID
-    #: The TTL in seconds that a keep-alive restores.
+    #: The TTL in seconds to which each keep-alive resets the lease.
     granted_ttl: int
-    #: Seconds left at the last checkpoint, or 0 if the full granted TTL applies. This field is replicated.
+    #: The remaining TTL in seconds as of the last checkpoint, or 0 if the full granted TTL applies. This field is
+    #: replicated.
     remaining_ttl: int = 0
-    #: The monotonic time at which the lease expires. It is valid only while ``promotion`` is current.
+    #: The monotonic time at which the lease expires. It is valid only while ``promotion`` matches the lessor's
+    #: promotion counter.
     expiry: float | None = None
-    #: Whether `Lessor.expired` has returned the lease for revocation, so that it can no longer be renewed.
+    #: Whether `Lessor.expired` has returned the lease for revocation. If so, the lease can no longer be renewed.
     is_expiring: bool = False
-    #: Whether a checkpoint of the lease has been proposed and may not be applied yet.
+    #: Whether a checkpoint has been proposed for the lease but may not have been applied yet.
     is_checkpointing: bool = False
-    #: The smallest remaining TTL of the pending checkpoints, or 0 if there is none.
+    #: The smallest remaining TTL among the pending checkpoints, or 0 if none are pending.
     checkpointing_ttl: int = 0
-    #: Whether the lease was created for a key, and is removed with its last key. This field is replicated.
+    #: Whether the lease was created for a key and is revoked once no keys are attached to it. This field is replicated.
     ends_with_keys: bool = False
-    #: The user who was granted the lease, or "" if authentication was off. This field is replicated.
+    #: The user to whom the lease was granted, or "" if authentication was disabled. This field is replicated.
     owner: str = ""
-    #: The lessor's promotion counter when the lease's timer started. If the counter has changed since, ``expiry`` and
-    #: the three fields after it are stale.
+    #: The value of the lessor's promotion counter when the lease's timer was started. If the counter has changed since
+    #: then, ``expiry`` and the three fields that follow it are stale.
     promotion: int = 0
-    #: Whether the lease predates a forced promotion of a standby. Such a lease cannot be renewed, because its keys may
-    #: have been lost. This field is replicated.
+    #: Whether the lease was granted before a standby was forcibly promoted. Such a lease cannot be renewed, because its
+    #: keys may have been lost. This field is replicated.
     is_inherited: bool = False
 
     @property
     def ttl_after_promotion(self) -> int:
-        """The TTL in seconds that a new leader gives the lease, excluding the grace period for the election."""
+        """The TTL in seconds that the lease would have after a leader change, excluding the grace period."""
         return self.remaining_ttl or self.granted_ttl
 
     @property
     def assured_ttl(self) -> int:
-        """The minimum TTL that a new leader gives the lease, whether or not the pending checkpoints commit."""
+        """The TTL that the lease is guaranteed after a leader change, whether or not pending checkpoints commit."""
         return least_ttl(self.ttl_after_promotion, self.checkpointing_ttl)
 
 
@@ -75,22 +77,23 @@ def least_ttl(one: int, other: int) -> int:
 
 
 def ttl_seconds_min(election_timeout_seconds: float) -> int:
-    """Return the minimum TTL, which lets a lease outlive an election."""
+    """Return the minimum TTL that is long enough for a lease to survive a leader election."""
     return ceil(1.5 * election_timeout_seconds)
 
 
 @dataclass(frozen=True, slots=True)
 class LessorOptions:
-    """The configuration of a lessor."""
+    """Configuration options for a lessor."""
 
-    #: The minimum TTL, to which shorter ones are raised. It must be the same on all members, so gateways apply any
-    #: higher configured minimum (`ttl_seconds_min`) before they propose.
+    #: The minimum TTL. Shorter TTLs are raised to this value. It must be the same on all members, so a higher
+    #: configured minimum (`ttl_seconds_min`) is enforced by the gateway before the grant is proposed.
     ttl_seconds_min: int = 2
     #: Interval between checkpoints of a lease's remaining TTL (etcd: five minutes).
     checkpoint_interval_seconds: float = 300.0
-    #: Delay before a revocation that has not taken effect is proposed again.
+    #: Time to wait before proposing a revocation again if it has not taken effect.
     expire_retry_seconds: float = 3.0
-    #: Maximum number of leases that expire per second after a leader change (etcd: 1000). The rest are postponed.
+    #: Maximum number of leases that may expire per second after a leader change (1000 in etcd). Any further expirations
+    #: are postponed.
     expirations_per_second_max: int = 1000
 
 
@@ -99,13 +102,14 @@ class Renewal(NamedTuple):
 
     #: The lease's new TTL in seconds, or 0 if it is expired, expiring or unknown.
     ttl: int
-    #: Whether the answer must wait until a checkpoint of 0 is replicated. Otherwise a new leader would count from the
-    #: old checkpoint and end the lease before the TTL that this answer promises.
+    #: Whether the response must be delayed until a checkpoint of 0, which clears the previous one, has been replicated.
+    #: Otherwise, a new leader would resume from the old checkpoint and expire the lease sooner than the response
+    #: promised.
     needs_checkpoint: bool = False
 
 
 class TimeToLive(NamedTuple):
-    """The remaining and the granted TTL of a lease."""
+    """A lease's remaining TTL and granted TTL."""
 
     #: The remaining TTL in whole seconds, or -1 if the lease is unknown or expired.
     ttl: int
@@ -113,16 +117,17 @@ class TimeToLive(NamedTuple):
 
 
 class _Seconds:
-    """Limits the number of lease expiries per second by postponing the excess."""
+    """Rate-limits lease expirations by postponing those that exceed the per-second limit."""
 
     def __init__(self, per_second: int) -> None:
         self._per_second = per_second
         self._taken: dict[int, int] = {}
-        #: Maps a requested second to the first second that may not be full, so that full ones can be skipped.
+        #: Maps each requested expiry time, in whole seconds, to the earliest time that may still have a free slot. This
+        #: avoids rescanning slots that are already taken.
         self._first_open: dict[int, int] = {}
 
     def take(self, wanted: int) -> int:
-        """Reserve a slot in the earliest second at or after ``wanted`` that is not full, and return that second."""
+        """Reserve the earliest free expiry slot at or after ``wanted``, and return its time in seconds."""
         second = self._first_open.get(wanted, wanted)
         while self._taken.get(second, 0) >= self._per_second:
             second = self._first_open[wanted] = second + 1
@@ -131,14 +136,14 @@ class _Seconds:
 
 
 class Lessor:
-    """All leases of the cluster, as one member knows them.
+    """Tracks all of the cluster's leases on one member.
 
     Invariants:
-        - ``leases`` holds exactly the leases granted and not revoked up to the applied index.
-        - While primary every lease runs, and is then in the expiry queue, or waits to be started.
-          While not primary no lease runs and both queues are empty.
-        - A lease's TTL counts from the promotion, even if its timer is started later.
-        - A lease is never reported expired before its expiry.
+        - ``leases`` contains exactly the leases that have been granted and not revoked as of the applied index.
+        - While the lessor is primary, each lease either has a running timer and is in the expiry queue, or is waiting
+          for its timer to start. Otherwise, no timers are running and both queues are empty.
+        - A lease's TTL is measured from the time of the lessor's promotion, even if its timer is started later.
+        - A lease is never reported as expired before its expiry time.
     """
 
     __slots__ = (
@@ -159,27 +164,29 @@ class Lessor:
     def __init__(self, options: LessorOptions | None = None) -> None:
         self.options = options or LessorOptions()
         self.leases: dict[LeaseID, Lease] = {}
-        #: Number of leases by owner.
+        #: Number of leases that each user owns.
         self.owned: dict[str, int] = {}
-        #: Whether this member leads, and so tracks the expiry of leases.
+        #: Whether this member is the leader, and is therefore responsible for expiring leases.
         self.is_primary = False
         self._expiry_queue = LeaseQueue()
         self._checkpoint_queue = LeaseQueue()
-        #: A counter of promotions and demotions. A lease's timer is running only if its ``promotion`` matches.
+        #: Incremented on every promotion and demotion. A lease's timer is running only if its ``promotion`` field
+        #: equals this value.
         self._promotion = 1
-        #: ``_promoted`` is when this member last became leader. TTLs count from ``_started``, a grace period later.
+        #: ``_promoted`` is the time at which this member last became leader. TTLs are measured from ``_started``, which
+        #: is that time plus a grace period.
         self._promoted = self._started = 0.0
-        #: The leases whose timers `start_more` has yet to start after the promotion, in reverse order.
+        #: The leases whose timers still have to be started by `start_more` after a promotion, in reverse order.
         self._unstarted: list[LeaseID] = []
         self._expiring_in_second = _Seconds(self.options.expirations_per_second_max)
-        #: Number of renewals granted here, for metrics.
+        #: Number of lease renewals granted by this member, reported as a metric.
         self.renewed_count = 0
 
-    # --- replicated ---
+    # --- replicated state ---
 
     def restore(self, leases: Iterable[Lease]) -> None:
         """Load the stored leases. Call this before any other method."""
-        assert not self.is_primary, "leases are loaded before they run"
+        assert not self.is_primary, "leases must be loaded before the lessor is promoted"
         self.leases = {lease.id: lease for lease in leases}
         self.owned = dict(Counter(each.owner for each in self.leases.values() if each.owner))
 
@@ -195,20 +202,20 @@ class Lessor:
         """Create a lease.
 
         Args:
-            lease_id: Chosen by the client, or by the gateway on its behalf.
-            ttl: Seconds; raised to the minimum.
-            now: Monotonic time.
-            ends_with_keys: The lease is revoked when it loses its last key.
-            owner: The user that it is granted to, if authentication is on.
+            lease_id: The id chosen by the client, or by the gateway on the client's behalf.
+            ttl: The requested TTL in seconds. It is raised to the minimum TTL if necessary.
+            now: The current monotonic time.
+            ends_with_keys: Whether to revoke the lease when its last key is removed.
+            owner: The user who owns the lease, if authentication is enabled.
 
         Raises:
-            LeaseTTLTooLarge: the TTL is above the maximum.
-            LeaseExist: there is such a lease.
-            InvalidArgument: the id is 0 or has more than 64 bits.
+            LeaseTTLTooLarge: the TTL exceeds the maximum.
+            LeaseExist: a lease with this id already exists.
+            InvalidArgument: the id is 0 or does not fit in 64 bits.
         """
         if not lease_id or not -_LEASE_ID_MAX - 1 <= lease_id <= _LEASE_ID_MAX:
             raise InvalidArgument(
-                field="lease id", value=lease_id, limit="a signed 64-bit number, not 0"
+                field="lease id", value=lease_id, limit="a nonzero signed 64-bit integer"
             )
         if ttl > TTL_SECONDS_MAX:
             raise LeaseTTLTooLarge
@@ -228,7 +235,7 @@ class Lessor:
         """Revoke a lease.
 
         Raises:
-            LeaseNotFound: there is no such lease.
+            LeaseNotFound: the lease does not exist.
         """
         lease = self.leases.pop(lease_id, None)
         if lease is None:
@@ -246,8 +253,9 @@ class Lessor:
     def checkpoint(self, lease_id: LeaseID, remaining_ttl: int) -> Lease | None:
         """Set a lease's replicated remaining TTL (0 clears it). Return the lease, or None if it does not exist.
 
-        A checkpoint never shortens a running lease, because the leader's own expiry is more recent. It extends the
-        lease if this member was promoted before it had applied a former leader's checkpoint with a longer TTL.
+        A checkpoint never shortens a running timer, because the leader's own expiry time is more up to date. However,
+        it can extend the timer if this member became leader before applying a former leader's checkpoint with a longer
+        TTL.
         """
         lease = self.leases.get(lease_id)
         if lease is None:
@@ -261,15 +269,15 @@ class Lessor:
                 self._run(lease, seconds, self._started)
         return lease
 
-    # --- local, on the leader ---
+    # --- local state on the leader ---
 
     def promote(self, now: float, extend_seconds: float) -> None:
-        """Take over as leader, and start the timers of the first leases. `start_more` starts the rest.
+        """Make this lessor the primary and start the first batch of lease timers. `start_more` starts the rest.
 
         Args:
-            now: Monotonic time.
-            extend_seconds: Added to each TTL, for the time in which nobody could renew (an election
-            timeout).
+            now: The current monotonic time.
+            extend_seconds: A grace period of one election timeout that is added to each TTL, to cover the time
+            during which clients could not renew their leases.
         """
         self.demote()
         self.is_primary = True
@@ -294,7 +302,7 @@ class Lessor:
 
     def renew(self, lease_id: LeaseID, now: float) -> Renewal:
         """Reset a lease to its granted TTL. The lessor must be primary."""
-        assert self.is_primary, "only the leader renews"
+        assert self.is_primary, "only the leader may renew a lease"
         lease = self._running(lease_id)
         if lease is None or lease.is_expiring or lease.is_inherited or _has_expired(lease, now):
             return Renewal(0)
@@ -303,14 +311,14 @@ class Lessor:
         return Renewal(lease.granted_ttl, needs_checkpoint=not self.is_uncheckpointed(lease_id))
 
     def is_uncheckpointed(self, lease_id: LeaseID) -> bool:
-        """Return whether a lease has no applied or pending checkpoint. This is also true if it does not exist."""
+        """Return True if a lease has no applied or pending checkpoint, or if the lease does not exist."""
         lease = self.leases.get(lease_id)
         if lease is None:
             return True
         return lease.remaining_ttl == 0 and not (self._is_running(lease) and lease.is_checkpointing)
 
     def time_to_live(self, lease_id: LeaseID, now: float) -> TimeToLive:
-        """Return a lease's remaining TTL. A lessor that is not primary has no timers, and reports the full TTL."""
+        """Return a lease's remaining TTL. Only the primary lessor runs timers, so the others report the full TTL."""
         if not self.is_primary:
             stopped = self.leases.get(lease_id)
             return (
@@ -324,28 +332,28 @@ class Lessor:
         return TimeToLive(int(lease.expiry - now), lease.granted_ttl)
 
     def expired(self, now: float, limit: int) -> list[LeaseID]:
-        """Return up to ``limit`` expired leases, earliest first, so that the caller proposes their revocation.
+        """Return up to ``limit`` expired leases, earliest first. The caller should propose revoking them.
 
-        A returned lease can no longer be renewed. If it still exists after a while, it is returned again, because the
-        proposal may have been lost.
+        Once a lease has been returned, it can no longer be renewed. If it still exists after the retry interval, it is
+        returned again in case the proposal was lost.
         """
         due = self._expiry_queue.pop_due(now, limit)
         for lease_id in due:
             lease = self.leases[lease_id]
-            assert lease.expiry is not None, "a lease that does not run has expired"
+            assert lease.expiry is not None, "a lease expired although its timer was never started"
             assert lease.expiry <= now, "a lease has expired early"
             lease.is_expiring = True
             self._expiry_queue.push(lease_id, now + self.options.expire_retry_seconds)
         return due
 
     def checkpoints_due(self, now: float, limit: int) -> tuple[LeaseCheckpoint, ...]:
-        """Return the remaining TTLs to replicate now, at most ``limit``."""
+        """Return up to ``limit`` lease checkpoints that are due to be replicated."""
         checkpoints: list[LeaseCheckpoint] = []
         for lease_id in self._checkpoint_queue.pop_due(now, limit):
             lease = self.leases[lease_id]
             if lease.expiry is None or lease.is_expiring or _has_expired(lease, now):
                 continue
-            # Round up, because a new leader must never assume less time than is left.
+            # Round up so that a new leader never underestimates the remaining time.
             remaining_ttl = ceil(lease.expiry - now)
             checkpoints.append(LeaseCheckpoint(lease_id, remaining_ttl))
             lease.checkpointing_ttl = least_ttl(lease.checkpointing_ttl, remaining_ttl)
@@ -354,7 +362,7 @@ class Lessor:
         return tuple(checkpoints)
 
     def next_due(self) -> float | None:
-        """Return when the next expiry or checkpoint is due, or None if none is scheduled."""
+        """Return the time of the next expiry or checkpoint, or None if nothing is scheduled."""
         times = (self._expiry_queue.next_due(), self._checkpoint_queue.next_due())
         return min((time for time in times if time is not None), default=None)
 
@@ -375,7 +383,7 @@ class Lessor:
         return lease.promotion == self._promotion
 
     def _running(self, lease_id: LeaseID) -> Lease | None:
-        """Return a lease after making sure that its timer is running, or None if it does not exist."""
+        """Look up a lease and start its timer if necessary. Return None if the lease does not exist."""
         lease = self.leases.get(lease_id)
         if lease is not None and not self._is_running(lease):
             lease.promotion = self._promotion
@@ -391,7 +399,7 @@ class Lessor:
         self._schedule_checkpoint(lease, now)
 
     def _schedule_checkpoint(self, lease: Lease, now: float) -> None:
-        """Plan the next checkpoint, if the lease outlives the interval."""
+        """Schedule the lease's next checkpoint, unless the lease would expire first."""
         interval = self.options.checkpoint_interval_seconds
         if lease.expiry is not None and lease.expiry - now > interval:
             self._checkpoint_queue.push(lease.id, now + interval)
@@ -400,5 +408,5 @@ class Lessor:
 
 
 def _has_expired(lease: Lease, now: float) -> bool:
-    """Return whether a running lease has expired."""
+    """Return whether a lease's timer has run out."""
     return lease.expiry is not None and lease.expiry <= now

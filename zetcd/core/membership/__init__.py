@@ -1,25 +1,24 @@
-"""The pure rules of etcd's Cluster service for adding, changing and removing members.
+"""Implements etcd's Cluster service rules for adding, updating and removing members, without side effects.
 
 How it works
-    A change of one member goes through the log (`zetcd.core.raft.membership`). Whether it is allowed is decided
-    once, by the leader, before it is proposed: some reasons depend on what only the leader sees, such as
-    which members answer, and every member must come to the same result. `reconfiguration` holds
-    those reasons, with etcd's errors.
+    Each membership change affects a single member and is replicated through the log (`zetcd.core.raft.membership`). The
+    leader validates the change once, before proposing it. This is necessary because all members must reach the same
+    result, but some checks depend on information that only the leader has, such as which members are responding.
+    `reconfiguration` implements these checks and raises the same errors as etcd.
 
         gateway ──ChangeMember──► raft of the leader ── check ──► the log ──► every apply
            ▲                              │ refused                               │
            └──── ChangeMemberRefused ◄────┘          MemberChanged, at the origin ┘
 
-    The leader decides only while no earlier change is pending, and uses a member table that reflects all earlier
-    changes. Its checks therefore still hold when the entry is applied, so applying the entry cannot fail.
+    The leader validates a change only when no other change is pending, using a member table that reflects all earlier
+    changes. The result is therefore still valid when the entry is applied, so applying the entry cannot fail.
 
-    `peer_table` holds the URLs of the other members, and records which members were removed.
-    `address_book` holds the addresses of the host names in those URLs.
-    `joining` finds a new node in a running cluster's member list, and
-    `publication` decides when a member announces its name and client URLs, which it must do before it serves clients.
-    `versions` determines each member's version, so that only entries that all members can execute are proposed.
-    `cluster_version` decides which version's formats the cluster writes.
-    `zetcd.core.standby` decides how a standby and its source change their roles.
+    `peer_table` tracks the URLs of the other members and records which members have been removed. `address_book` tracks
+    the addresses that the host names in those URLs resolve to. `joining` finds a new node in a running cluster's member
+    list. `publication` decides when a member publishes its name and client URLs, which it must do before serving
+    clients. `versions` determines each member's version, so that an entry is proposed only if all members can execute
+    it. `cluster_version` decides which release's data formats the cluster writes. `zetcd.core.standby` decides how a
+    standby and its source change roles.
 
 Worked example
     >>> from zetcd.messages.cluster import Member
@@ -35,7 +34,7 @@ Worked example
     (1 of 2 voting members would be connected, but a quorum needs 2)
 
 Limits
-    As in etcd's API, there is no joint consensus, and a voter cannot be demoted to a learner.
+    As in etcd's API, joint consensus is not supported, and a voter cannot be demoted to a learner.
 """
 
 from zetcd.core.membership.address_book import AddressBook

@@ -1,10 +1,10 @@
-"""Chooses the addresses at which to connect to members whose URLs contain host names.
+"""Selects the IP address to connect to for each member whose URLs contain host names.
 
-ZeroMQ is given only addresses (`zetcd.common.name_lookup`). This module chooses the address, and decides when to
-resolve a name again: every second while there is no connection, and otherwise occasionally. If the address has changed,
-the member reconnects. A failed lookup leaves the connection as it is.
+ZeroMQ is only ever given IP addresses (see `zetcd.common.name_lookup`). This module selects the address and schedules
+the lookups. A name is resolved every second while there is no connection, and less often otherwise. If the address
+changes, the member reconnects. A failed lookup does not affect the connection.
 
-Invariant: an address is used until a name server returns a different answer.
+Invariant: an address remains in use until a name server returns a different result.
 """
 
 from __future__ import annotations
@@ -14,21 +14,23 @@ from typing import Final
 
 from zetcd.config.urls import PEER_SCHEMES, HostPort, is_secure, parse_url, with_address, with_host
 
-#: Interval between lookups of a disconnected member's host name, whose address may have changed.
+#: Interval between host name lookups for a disconnected member, in case its address has changed.
 _LOOKUP_SECONDS: Final = 1.0
-#: Interval between lookups of a connected member's host name, whose old address may now belong to another member.
+#: Interval between host name lookups for a connected member, in case its old address has been reassigned to another
+#: member.
 _REFRESH_SECONDS: Final = 10.0
-#: Time allowed for connecting to an address before the name's next address is tried. It doubles after all addresses
-#: have failed, to allow for distant members.
+#: Time allowed for connecting to one address before trying the host's next address. To accommodate distant members, the
+#: timeout doubles each time all addresses have failed.
 _PATIENCE_SECONDS: Final = 2.0
 _PATIENCE_SECONDS_MAX: Final = 16.0
-#: Maximum number of non-members' host names to track. Further names are ignored until some of these expire.
+#: Maximum number of host names to track for nodes that are not members. Additional names are ignored until an existing
+#: one expires.
 _STRANGERS_MAX: Final = 8
 _STRANGER_SECONDS: Final = 30.0
 
 
 class _Host:
-    """The state of one host name."""
+    """The lookup and connection state for a single host name."""
 
     __slots__ = ("addresses", "asked_at", "lookup_at", "patience", "position", "tried_since")
 
@@ -38,32 +40,32 @@ class _Host:
         self.asked_at = 0.0
         self.lookup_at = 0.0
         self.patience = _PATIENCE_SECONDS
-        #: When the current address was first seen without a connection; None while it is connected.
+        #: The time at which the current address was first found to be disconnected, or None while it is connected.
         self.tried_since: float | None = None
 
     @property
     def address(self) -> str:
-        """The address in use; empty if there is none."""
+        """The address currently in use, or "" if none is known."""
         return self.addresses[self.position] if self.addresses else ""
 
 
 class AddressBook:
-    """The host names of other members, and their addresses."""
+    """Maps the host names of other members to IP addresses."""
 
     def __init__(self) -> None:
         self._hosts: dict[str, _Host] = {}
         self._member_names: frozenset[str] = frozenset()
-        #: Host names of non-members, each with the time until which it is kept.
+        #: Maps the host name of each non-member to the time at which its entry expires.
         self._strangers: dict[str, float] = {}
 
     def keep(self, urls: Iterable[str]) -> None:
-        """Replace the tracked host names of members with those in ``urls``. Non-members' names are kept."""
+        """Replace the tracked member host names with those in ``urls``. Non-member host names are not affected."""
         self._member_names = frozenset(filter(None, map(_name_in, urls)))
         names = self._member_names | self._strangers.keys()
         self._hosts = {name: self._hosts.get(name) or _Host() for name in sorted(names)}
 
     def keep_stranger(self, urls: Iterable[str], now: float) -> None:
-        """Track a non-member's host names for a limited time, because anybody can send them."""
+        """Track a non-member's host names, but only for a limited time, because they could come from anyone."""
         self._forget_strangers(now)
         for name in filter(None, map(_name_in, urls)):
             if name not in self._hosts and len(self._strangers) < _STRANGERS_MAX:
@@ -77,9 +79,9 @@ class AddressBook:
                 del self._hosts[name]
 
     def numeric(self, urls: Sequence[str]) -> tuple[str, ...]:
-        """Replace the host names in URLs with addresses, and omit the URLs whose address is unknown.
+        """Replace the host name in each URL with its IP address, omitting URLs that have not been resolved yet.
 
-        TLS URLs are left unchanged, because the peer-tls actor needs the name and resolves it itself.
+        TLS URLs are left unchanged, because the peer-tls actor requires the host name and performs its own lookup.
         """
         found = []
         for url in urls:
@@ -92,7 +94,7 @@ class AddressBook:
         return tuple(found)
 
     def due(self, now: float) -> tuple[str, ...]:
-        """Return the names to look up now."""
+        """Return the host names that are due for a lookup."""
         self._forget_strangers(now)
         names = tuple(name for name, host in self._hosts.items() if now >= host.lookup_at)
         for name in names:
@@ -103,12 +105,12 @@ class AddressBook:
         return names
 
     def ask_again(self) -> None:
-        """Make every name due for a lookup, because the last requests may have been lost."""
+        """Schedule an immediate lookup of every host name, in case the previous lookup requests were lost."""
         for host in self._hosts.values():
             host.lookup_at = 0.0
 
     def answer(self, name: str, addresses: tuple[str, ...]) -> bool:
-        """Record a name server's answer, and return whether the address to use has changed."""
+        """Record the result of a name lookup, and return whether the selected address has changed."""
         host = self._hosts.get(name)
         if host is None or not addresses:
             return False
@@ -122,7 +124,7 @@ class AddressBook:
         return True
 
     def observe(self, urls: Iterable[str], now: float, *, is_connected: bool) -> bool:
-        """Record whether a member is connected. Return True if that causes a switch to its next address."""
+        """Record whether a member is connected, and return True if a different address should now be tried."""
         is_changed = False
         for name in filter(None, map(_name_in, urls)):
             host = self._hosts.get(name)
@@ -152,5 +154,5 @@ def _address_of(url: str) -> HostPort | None:
     try:
         return None if is_secure(url) else parse_url(with_address(url), PEER_SCHEMES)
     except ValueError:
-        # Another member may advertise an invalid URL. No connection is made to it.
+        # Another member may advertise an invalid URL. Do not try to connect to it.
         return None

@@ -1,12 +1,12 @@
-"""Decides which release's formats a cluster writes. This module performs no I/O.
+"""Decides which release's data formats a cluster writes. This module performs no I/O.
 
     no version ── all members run this release ──► this release's ── downgrade enable ──► the previous release's
                                                         ▲                                          │
                                                         └── cancel, or all are upgraded again ─────┘
 
-Each step is a log entry that earlier releases cannot execute. So a downgrade is ready only when every member has
-dropped that entry, and all that came before it (`zetcd.actors.downgrade`).
-Releases with the same formats count as one here.
+Each version change is a log entry that older releases cannot execute. A cluster is therefore not ready to be downgraded
+until every member has discarded its log up to and including that entry (`zetcd.actors.downgrade`). This module treats
+releases with identical formats as the same version.
 """
 
 from __future__ import annotations
@@ -31,7 +31,7 @@ from zetcd.messages.cluster import (
 )
 from zetcd.messages.node import MemberTable
 
-#: A version as etcd accepts it, with or without a patch number.
+#: Matches a version in the format that etcd accepts, with an optional patch number.
 _VERSION: Final = re.compile(r"(\d+\.\d+)(\.\d+)?", re.ASCII)
 _PREVIOUS: Final = first_release_with(LOG_VERSION_PREVIOUS).rpartition(".")[0]
 
@@ -39,16 +39,17 @@ _PREVIOUS: Final = first_release_with(LOG_VERSION_PREVIOUS).rpartition(".")[0]
 def after_request(
     current: ClusterVersion, request: ClusterVersionRequest, index: Index, term: Term
 ) -> ClusterVersion:
-    """Return the cluster version after a version request is applied.
+    """Return the cluster version that results from applying a version request.
 
-    An outdated request changes only the index and term, which mark how much of the log a downgrade must drop.
+    An outdated version request updates only the index and term, which determine how much of the log must be discarded
+    before a downgrade.
     """
     wanted = request if request.after is None or request.after == current.index else current
     return ClusterVersion(wanted.log_version, wanted.is_downgrade, index, term)
 
 
 def due_upgrade(table: MemberTable, *, was_rolled_back: bool) -> ClusterVersionRequest | None:
-    """Return the request that raises the cluster to this release, or None if it is not due.
+    """Return a request to upgrade the cluster version to this release, or None if no upgrade is due.
 
     A downgrade remains in effect until a member has run the previous release (``was_rolled_back``).
     """
@@ -62,17 +63,19 @@ def due_upgrade(table: MemberTable, *, was_rolled_back: bool) -> ClusterVersionR
 
 
 def proposal_for(request: DowngradeRequest, table: MemberTable) -> ClusterVersionRequest | None:
-    """Return the proposal for a client's downgrade request, or None if nothing has to change.
+    """Return the proposal for a client's downgrade request, or None if no change is needed.
 
     Raises:
-        ZetcdError: the version is not a valid downgrade target, or the request cannot be met now.
+        ZetcdError: the version is not a valid downgrade target, or the request cannot currently be fulfilled.
     """
     if request.action is not DowngradeAction.CANCEL and not _needs_preparation(request.version):
         return None
     if request.action is DowngradeAction.VALIDATE:
         return None
     if not table.versions:
-        raise Unhealthy("this member does not know the members' versions yet; ask another member")
+        raise Unhealthy(
+            "this member does not know which versions the other members are running yet; try another member"
+        )
     current, earlier = table.cluster_version, older_than(LOG_VERSION, table.versions)
     if request.action is DowngradeAction.ENABLE:
         is_upgrading = bool(earlier) and current.log_version < LOG_VERSION
@@ -81,12 +84,12 @@ def proposal_for(request: DowngradeRequest, table: MemberTable) -> ClusterVersio
         return ClusterVersionRequest(LOG_VERSION_PREVIOUS, is_downgrade=True)
     if earlier and current.is_downgrade:
         names = ", ".join(each.name for each in table.members if each.id in earlier)
-        raise NotCapable(f"first upgrade {names}; that cancels the downgrade")
+        raise NotCapable(f"upgrade {names} first; doing so will cancel the downgrade")
     return None if earlier or not current.log_version else ClusterVersionRequest(LOG_VERSION)
 
 
 def would_convert(request: DowngradeRequest, table: MemberTable) -> bool:
-    """Return whether the downgrade that a request enables or validates would convert the stores.
+    """Return whether the downgrade being enabled or validated would require converting the members' stores.
 
     Raises:
         ZetcdError: the version is not a valid downgrade target.
@@ -97,18 +100,18 @@ def would_convert(request: DowngradeRequest, table: MemberTable) -> bool:
 
 
 def _needs_preparation(version: str) -> bool:
-    """Return whether the release ``version`` has older formats than this one.
+    """Return whether release ``version`` uses older data formats than the current release.
 
     Raises:
-        ZetcdError: a cluster cannot go back to that version.
+        ZetcdError: the version is not a valid downgrade target.
     """
     targets = (_PREVIOUS, *SAME_FORMATS)
     allowed = " or ".join(targets)
     found = _VERSION.fullmatch(version)
     if found is None:
-        raise WrongDowngradeVersionFormat(f"version is {version[:32]!r}, must be {allowed}")
+        raise WrongDowngradeVersionFormat(f"version must be {allowed}, got {version[:32]!r}")
     if found[1] not in targets:
         raise InvalidDowngradeTargetVersion(
-            f"version is {version[:32]}, must be {allowed}; to go back to an older release, restore a snapshot"
+            f"version must be {allowed}, got {version[:32]}; to roll back to an older release, restore a snapshot"
         )
     return found[1] == _PREVIOUS

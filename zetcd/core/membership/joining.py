@@ -1,11 +1,12 @@
-"""Determines the identity of a joining node from the answers of a running cluster's members.
+"""Determines a joining node's identity from the member lists returned by a running cluster.
 
-As in etcd, the node must first be added to the cluster (`member add`). The node is the member that has its peer URLs,
-written as a name or as an address. Its ``initial-cluster`` is used only to find members to ask, so it may be outdated.
-The node may have the cluster's version, which is the lowest one of its members, or the next minor version. Error
-messages begin with etcd's text and end with advice.
+As in etcd, the node must first be added to the cluster with `member add`. It then finds itself in the member list by
+its peer URLs, treating a host name and its address as equivalent. The node's ``initial-cluster`` setting is used only
+to find members to query, so it does not have to be up to date. The node must run either the cluster's version, which is
+the lowest version among the members, or the next minor version. Error messages consist of etcd's text followed by a
+suggested fix.
 
-A member may be behind, so the answer with the highest applied index is used.
+Some members may be lagging, so the response with the highest applied index is used.
 """
 
 from __future__ import annotations
@@ -27,7 +28,7 @@ NOTHING_KNOWN: Final[Addresses] = {}
 
 
 class Found(NamedTuple):
-    """The identity of a node."""
+    """The identity that a joining node has obtained from the cluster."""
 
     cluster_id: int
     member_id: NodeID
@@ -42,14 +43,14 @@ class Joining(NamedTuple):
     name: str
     #: This node's peer URLs.
     peer_urls: tuple[str, ...]
-    #: The peer URLs at which to ask other members.
+    #: The peer URLs to use for querying other members.
     asked_urls: tuple[str, ...]
-    #: The configured peer URLs of every member by name, or None if only the URLs to ask are known.
+    #: Maps each member's name to its configured peer URLs. None if only the URLs to query are known.
     initial_cluster: Mapping[str, tuple[str, ...]] | None = None
 
     @classmethod
     def of(cls, name: str, initial_cluster: Mapping[str, tuple[str, ...]]) -> Joining:
-        """Return the `Joining` of a node whose configuration lists every member."""
+        """Create a `Joining` from an ``initial-cluster`` setting that lists every member."""
         asked = [url for each, urls in initial_cluster.items() if each != name for url in urls]
         return cls(name, initial_cluster[name], tuple(asked), initial_cluster)
 
@@ -63,19 +64,19 @@ def identify(
     """Return the identity of a joining node.
 
     Args:
-        answers: The members' answers; at least one.
+        answers: The responses received from members. Must not be empty.
         joining: The node's configuration.
         addresses: The addresses of the host names that have been resolved.
         version: The version of the etcd API that this node serves.
 
     Raises:
-        CannotJoin: the answers come from several clusters, contradict the configuration, or show a cluster of
-            another version.
+        CannotJoin: the responses come from different clusters or conflict with the configuration, or the cluster's
+            version is incompatible.
     """
     clusters = sorted({each.cluster_id for each in answers})
     if len(clusters) > 1:
         raise CannotJoin(
-            "cluster ID mismatch: initial-cluster names members of several clusters: "
+            "cluster ID mismatch: the members in initial-cluster belong to different clusters: "
             + ", ".join(f"{each:x}" for each in clusters)
         )
     answer = max(answers, key=lambda each: each.applied_index)
@@ -83,7 +84,7 @@ def identify(
     own_urls = joining.peer_urls
     own = [each for each in answer.members if are_same_places(each.peer_urls, own_urls, addresses)]
     if not own:
-        reason = reason or f"no member has the peer URLs of this node ({' '.join(own_urls)})"
+        reason = reason or f"this node's peer URLs ({' '.join(own_urls)}) do not match any member"
         hint = _how_to_add(answer, joining)
         raise CannotJoin(f"error validating peerURLs {_shown(answer)}: {reason}. {hint}")
     _check_version(answers, version)
@@ -95,9 +96,9 @@ def is_own_cluster(answer: MembersAnswer, cluster_id: int, token: str) -> bool:
     """Return whether the cluster that this node would bootstrap already exists and has served clients.
 
     Args:
-        answer: The answer of a running member.
-        cluster_id: The id that the founder's configuration would give a new cluster.
-        token: Its ``initial-cluster-token``. A different token means a different cluster.
+        answer: The response from a running member.
+        cluster_id: The id that a new cluster would have if it were bootstrapped from this node's configuration.
+        token: This node's ``initial-cluster-token``. A different token indicates a different cluster.
     """
     has_served = any(each.client_urls or each.native_urls for each in answer.members)
     has_token = any(each.id == member_id_of(each.peer_urls, token) for each in answer.members)
@@ -105,13 +106,13 @@ def is_own_cluster(answer: MembersAnswer, cluster_id: int, token: str) -> bool:
 
 
 def _how_to_add(answer: MembersAnswer, joining: Joining) -> str:
-    """Return the advice for a node whose URLs the cluster does not know."""
+    """Return instructions for registering a node whose peer URLs are unknown to the cluster."""
     urls = ",".join(sorted(joining.peer_urls))
     namesake = next((each for each in answer.members if each.name == joining.name), None)
     if namesake is not None:
         return (
-            f"Member {namesake.id:x} has this node's name. If it is this node, run: "
-            f"zetcdctl member update {namesake.id:x} --peer-urls={urls}"
+            f"Member {namesake.id:x} has the same name as this node. If they are the same member, run: zetcdctl "
+            f"member update {namesake.id:x} --peer-urls={urls}"
         )
     return f"Add this node first: zetcdctl member add {joining.name} --peer-urls={urls}"
 
@@ -131,10 +132,10 @@ def _difference(members: Sequence[Member], joining: Joining, addresses: Addresse
 
 
 def _check_version(answers: Sequence[MembersAnswer], version: str) -> None:
-    """Check that a node of ``version`` may be a member.
+    """Check that a node running ``version`` is allowed to join the cluster.
 
     Raises:
-        CannotJoin: the cluster is newer, or older by more than one minor.
+        CannotJoin: the cluster is newer than the node, or more than one minor version older.
     """
     own = minor_of(version)
     assert own is not None
@@ -143,8 +144,8 @@ def _check_version(answers: Sequence[MembersAnswer], version: str) -> None:
     fits = len(known) == len(said) and (own[0], own[1] - 1) <= min(known, default=own) <= own
     if not fits:
         raise CannotJoin(
-            f"incompatible with current running cluster: its members serve {', '.join(said)}, this node "
-            f"{version}; it must have the lowest of these versions, or be one minor version newer"
+            f"incompatible with current running cluster: the members serve {', '.join(said)}, but this node "
+            f"serves {version}; a joining node must match the lowest member version or be one minor version newer"
         )
 
 
@@ -163,7 +164,7 @@ def _shown_member(member: Member) -> str:
 
 
 def names_in(urls: Iterable[str]) -> tuple[str, ...]:
-    """Return the names that have to be looked up to compare these URLs, sorted."""
+    """Return the sorted host names that must be resolved before these URLs can be compared."""
     hosts = filter(None, map(_address_of, urls))
     return tuple(sorted({host.host for host in hosts if host.is_name}))
 
@@ -171,9 +172,9 @@ def names_in(urls: Iterable[str]) -> tuple[str, ...]:
 def are_same_places(
     urls: Iterable[str], others: Iterable[str], addresses: Addresses = NOTHING_KNOWN
 ) -> bool:
-    """Return whether two lists of URLs resolve to the same endpoints, one for one.
+    """Return whether two lists of URLs can be paired up so that each pair resolves to the same endpoint.
 
-    As in etcd, a host name and its address are equivalent. Scheme and port must be equal.
+    As in etcd, a host name and its address are equivalent. The scheme and port must match exactly.
     """
     left = dict.fromkeys(others)
     apart = []
@@ -200,7 +201,7 @@ def _places(url: str, addresses: Addresses) -> frozenset[tuple[str, str, int]]:
 
 
 def _address_of(url: str) -> HostPort | None:
-    """Return the address in a URL; None if another member has advertised an invalid URL."""
+    """Return a URL's host and port, or None if the URL that another member advertised is invalid."""
     try:
         return parse_url(url, PEER_SCHEMES)
     except ValueError:

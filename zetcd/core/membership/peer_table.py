@@ -1,12 +1,13 @@
-"""Tracks the peer URLs of the other members, and which members were removed.
+"""Tracks the peer URLs of the other members and records which members have been removed.
 
-The member table, which the apply actor builds from the log, is authoritative. But it is not enough for a lagging
-member, whose leader may be unknown to it or may have moved. Such a member could not answer, and would never catch up.
-So a member that gets no answer introduces itself, and its introduction applies until the log has newer information. An
-introduction can be wrong too, if the sender's configuration or log is old. While a member is heard from but cannot be
-reached, each of its known URLs is therefore tried in turn.
+The authoritative source of peer URLs is the member table, which the apply actor builds from the log. However, a lagging
+member's table may be missing the leader or contain its old address. That member could not respond to the leader and
+would never catch up. To prevent this, a member that receives no responses sends an introduction containing its URLs,
+and the recipient uses them until its log provides newer ones. An introduction can also be wrong if the sender's
+configuration or log is out of date. If messages arrive from a member but no connection can be made to it, each of its
+known URLs is therefore tried in turn.
 
-Invariant: `members` contains no removed member.
+Invariant: `members` never includes a removed member.
 """
 
 from __future__ import annotations
@@ -19,22 +20,26 @@ from zetcd.common.scalars import NodeID
 from zetcd.messages.cluster import Member
 from zetcd.messages.node import MemberTable, PeerIntroduction
 
-#: Limit on the members that are known only from their introductions. It exceeds the size of any cluster.
+#: Maximum number of members to track that have introduced themselves but are not in the member table. The limit is
+#: larger than any real cluster.
 _INTRODUCED_MAX: Final = 64
-#: Number of introductions (one per second) that may arrive without a connection before the next URLs are tried. It
-#: doubles with each switch, to allow for names that resolve slowly.
+#: Number of introduction messages to receive from an unreachable member before trying its next set of URLs.
+#: Introductions are sent once per second. The threshold doubles after each switch to allow for slow name resolution.
 _PATIENCE: Final = 3
 _PATIENCE_MAX: Final = 24
 
 
 def _covers(candidate: tuple[str, ...], urls: tuple[str, ...]) -> bool:
-    """Return whether trying a candidate also tries ``urls``. With mixed schemes, only some of its URLs may be tried."""
+    """Return whether connecting to ``candidate`` is guaranteed to try all of ``urls`` as well.
+
+    If a candidate mixes URL schemes, some of its URLs may never be tried.
+    """
     schemes = {url.partition(":")[0] for url in candidate}
     return urls == candidate or (len(schemes) == 1 and set(urls) <= set(candidate))
 
 
 class _Search:
-    """The candidate URLs of one member, the most likely first."""
+    """Cycles through the candidate URLs for reaching a member, starting with the most likely."""
 
     __slots__ = ("introduction", "misses", "patience", "places")
 
@@ -42,7 +47,7 @@ class _Search:
         self.introduction = introduction
         configured, logged = introduction.peer_urls, introduction.logged_urls
         places = [in_table, logged, configured] if logged else [configured, in_table]
-        #: The candidates; the first is in use.
+        #: The candidate sets of URLs. The first one is currently in use.
         self.places: list[tuple[str, ...]] = []
         for urls in places:
             if urls and not any(_covers(earlier, urls) for earlier in self.places):
@@ -51,7 +56,7 @@ class _Search:
         self.patience = _PATIENCE
 
     def observe(self, *, is_connected: bool) -> None:
-        """Move to the next candidate if the current one has failed for too long."""
+        """Switch to the next candidate URLs if the current ones have been unreachable for too long."""
         self.misses = 0 if is_connected else self.misses + 1
         if self.misses >= self.patience:
             self.places.append(self.places.pop(0))
@@ -59,22 +64,22 @@ class _Search:
 
 
 class PeerTable:
-    """The peer URLs of all members, as far as this member knows them."""
+    """This member's view of the peer URLs of all members."""
 
     def __init__(self) -> None:
         self._table = MemberTable(())
-        #: The URLs from members' introductions, until the log has newer ones.
+        #: The URLs that members sent in their introductions. These are used until the log provides newer ones.
         self._introduced: dict[NodeID, _Search] = {}
         #: The cached result of `members`, or None if it must be recomputed.
         self._members: tuple[Member, ...] | None = None
 
     @property
     def table(self) -> MemberTable:
-        """The member table that the apply actor last reported."""
+        """The latest member table reported by the apply actor."""
         return self._table
 
     def update(self, table: MemberTable) -> None:
-        """Store a new member table. If a member's URLs have changed, discard those from its introduction."""
+        """Store a new member table, and discard the introduction of any member whose URLs have changed."""
         before = {each.id: each.peer_urls for each in self._table.members}
         self._table, self._members = table, None
         for member in table.members:
@@ -84,7 +89,7 @@ class PeerTable:
             self._introduced.pop(gone.id, None)
 
     def introduce(self, introduction: PeerIntroduction, *, is_connected: bool = True) -> bool:
-        """Accept the URLs in a member's introduction; return whether the URLs to use have changed."""
+        """Record the URLs in a member's introduction, and return whether the URLs used to reach it have changed."""
         sender = introduction.sender
         if not introduction.peer_urls or self.removed(sender) is not None:
             return False
@@ -97,12 +102,12 @@ class PeerTable:
         return self.urls_of(sender) != before
 
     def urls_of(self, node_id: NodeID) -> tuple[str, ...]:
-        """Return the URLs at which a member is reached; empty if they are unknown."""
+        """Return the URLs to use for reaching a member, or an empty tuple if none are known."""
         search = self._introduced.get(node_id)
         return self.logged_urls_of(node_id) if search is None else search.places[0]
 
     def logged_urls_of(self, node_id: NodeID) -> tuple[str, ...]:
-        """Return the URLs of a member in the member table; empty if it is not there."""
+        """Return a member's URLs according to the member table, or an empty tuple if it is not listed."""
         known = next((each for each in self._table.members if each.id == node_id), None)
         return () if known is None else known.peer_urls
 
@@ -120,7 +125,7 @@ class PeerTable:
         return tuple(members[node_id] for node_id in sorted(members))
 
     def removed(self, node_id: NodeID) -> Member | None:
-        """Return the record of a removed member; None if this member was not removed."""
+        """Return the record of a removed member, or None if no member with this id has been removed."""
         return next((each for each in self._table.removed if each.id == node_id), None)
 
     def check(self) -> None:

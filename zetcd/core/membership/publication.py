@@ -1,12 +1,13 @@
-"""Decides when a member proposes its name and client URLs, as etcd does after each start.
+"""Decides when a member publishes its name and client URLs, as an etcd member does on every startup.
 
-A member serves clients and reports readiness only after this. By then it knows its place in the cluster, and a round
-trip to the leader has succeeded.
+A member does not serve clients or report that it is ready until these attributes are published. At that point, it has
+confirmed its membership and completed a round trip to the leader.
 
-The member also publishes its log version. Members of version 0.1.0 do not store log versions, and lack them after
-an upgrade. A member that lacks another's version therefore asks for it in its own proposal, once after each start,
-and the others answer with theirs. A member that was down, or was sent a snapshot, may miss the question. So every
-member of a larger cluster publishes itself once after each start, whether asked or not.
+Each member also publishes its log version. Release 0.1.0 does not store log versions, so a member that was upgraded
+from it does not know those of its peers. A member that is missing a peer's version requests it in its own proposal,
+once per startup, and the other members respond by publishing their versions. A member may miss this request if it was
+down or caught up from a snapshot. In a multi-member cluster, every member therefore publishes once per startup even if
+it has seen no request.
 
 Invariant: a proposal is due only if the member is in the member table, has a leader, and has not finished publishing.
 """
@@ -20,14 +21,14 @@ from zetcd.common.scalars import NodeID
 from zetcd.common.version import LOG_VERSION
 from zetcd.messages.cluster import Member, PublishRequest
 
-#: Delay before a proposal is repeated; it doubles each time. The first proposal is the most likely to be lost,
-#: because a member may learn who leads before it is connected to the leader.
+#: Initial delay before retrying a proposal. The delay doubles with each retry. The first proposal is the most likely to
+#: be lost, because a member may learn of the leader before it has connected to it.
 _RETRY_SECONDS_MIN: Final = 0.1
 _RETRY_SECONDS_MAX: Final = 2.0
 
 
 def is_started(node_id: NodeID, members: Iterable[Member]) -> bool:
-    """Return whether a member has published its name, now or before a restart."""
+    """Return whether a member has ever published its name."""
     return any(each.id == node_id and each.name for each in members)
 
 
@@ -35,7 +36,7 @@ class Publication:
     """Publishes one member's attributes to the member table."""
 
     def __init__(self, wanted: Member, encryption_keys: tuple[int, ...] = ()) -> None:
-        """Prepare to publish the name and client URLs of ``wanted``, and the ids of its encryption keys."""
+        """Prepare to publish the name, client URLs and encryption key ids of the member ``wanted``."""
         self.wanted: Final = wanted
         self._encryption_keys = encryption_keys
         self._is_member = False
@@ -44,9 +45,9 @@ class Publication:
         self._is_announced = False
         self._has_leader = False
         self.is_done = False
-        #: Whether another member does not know this member's log version.
+        #: Whether some other member is missing this member's log version.
         self._is_missed = False
-        #: Whether this member does not know another member's log version.
+        #: Whether this member is missing the log version of some other member.
         self._is_lacking = False
         self._has_asked = False
         self._retry_seconds = _RETRY_SECONDS_MIN
@@ -60,8 +61,8 @@ class Publication:
     ) -> None:
         """Update the state from a new member table.
 
-        ``outdated`` lists the members that have not published this `LOG_VERSION`, and ``encryption_keys`` are the key
-        ids that this member has published.
+        ``outdated`` lists the members that have not published the current `LOG_VERSION`. ``encryption_keys`` lists the
+        key ids that this member has published.
         """
         own = next((each for each in members if each.id == self.wanted.id), None)
         self._is_member = own is not None
@@ -75,7 +76,7 @@ class Publication:
         self._is_lacking = any(each != self.wanted.id for each in outdated)
 
     def published(self, request: PublishRequest) -> None:
-        """Record a member's publication. Call this after passing in the resulting member table."""
+        """Record that a member has published its attributes. Pass the new table to `members_changed` first."""
         if request.member.id != self.wanted.id:
             self._is_missed = self._is_missed or request.is_asking
         elif request.log_version == LOG_VERSION:
@@ -84,13 +85,13 @@ class Publication:
             self._has_asked = self._has_asked or request.is_asking
 
     def leader_changed(self, *, has_leader: bool) -> None:
-        """Record that the leader has changed or is gone, so that earlier proposals may be lost."""
+        """Reset the retry timer when the leader changes or is lost, since earlier proposals may have been dropped."""
         self._has_leader = has_leader
         self._retry_seconds = _RETRY_SECONDS_MIN
         self._propose_at = float("-inf")
 
     def next_timer(self) -> float:
-        """Return when the next proposal is due, or infinity if none is needed."""
+        """Return the time at which the next proposal is due, or infinity if none is needed."""
         is_owed = self._is_missed or (self._has_others and not self._is_announced)
         is_wanted = not self.is_done or is_owed or self._must_ask()
         is_possible = self._is_member and self._has_leader
@@ -109,7 +110,7 @@ class Publication:
         return self._is_lacking and not self._has_asked
 
     def proposed(self, now: float) -> None:
-        """Note that the proposal has been made."""
+        """Record that the proposal was sent, and schedule a retry."""
         self._propose_at = now + self._retry_seconds
         self._retry_seconds = min(2 * self._retry_seconds, _RETRY_SECONDS_MAX)
 

@@ -1,10 +1,11 @@
-"""Decides whether the leader may propose a change of one member, and why not.
+"""Validates a membership change before the leader proposes it.
 
-The errors and their order are etcd's. Two terms mean the same as in etcd, but are measured differently. A member is
-*connected* if the leader has heard from it within an election timeout (etcd: if a stream to it has been open for 5
-s), and *started* once it has published its name.
+The checks raise the same errors as etcd, in the same order. The words *connected* and *started* have the same meaning
+as in etcd, but are determined differently. A member is *connected* if the leader has received a message from it within
+the last election timeout, whereas etcd requires a stream that has been open for 5 s. A member is *started* once it has
+published its name.
 
-This module must never change any state. An allowed change takes effect only through the log.
+This module must never modify any state. A valid change takes effect only by being replicated through the log.
 """
 
 from __future__ import annotations
@@ -30,32 +31,32 @@ from zetcd.messages.codec import decoder_of
 from zetcd.messages.raft import ConfChange, ConfChangeType
 
 _MEMBER_DECODER: Final = decoder_of(Member)
-#: As in etcd, a learner is in sync once it has this percentage of the leader's log.
+#: As in etcd, a learner is considered in sync once it has replicated this percentage of the leader's log.
 _IN_SYNC_PERCENT: Final = 90
 
 
 @dataclass(frozen=True, slots=True)
 class Rules:
-    """The leader's settings for membership changes."""
+    """The settings that the leader uses to validate membership changes."""
 
-    #: etcd's ``strict-reconfig-check``: whether to refuse changes that would endanger the quorum.
+    #: Whether to reject changes that could cause a loss of quorum (etcd's ``strict-reconfig-check``).
     is_strict: bool
-    #: etcd's ``max-learners``.
+    #: Maximum number of learners (etcd's ``max-learners``).
     learners_max: int
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class LeaderView:
-    """The leader's view of the cluster, which includes all earlier membership changes."""
+    """The leader's view of the cluster after all earlier membership changes have been applied."""
 
     members: tuple[Member, ...]
     #: The ids of removed members.
     removed: tuple[NodeID, ...]
-    #: This member.
+    #: The leader's own id.
     leader: NodeID
-    #: The other members from which the leader has heard recently.
+    #: The peers from which the leader has recently received a message.
     connected: frozenset[NodeID]
-    #: The match index of each other member.
+    #: The match index of each peer.
     matches: Mapping[NodeID, Index]
     last_index: Index
 
@@ -71,7 +72,7 @@ def check(change: ConfChange, standing: LeaderView, rules: Rules) -> None:
     """Check that ``change`` may be proposed.
 
     Raises:
-        ZetcdError: the change is refused; the text is etcd's.
+        ZetcdError: the change is not allowed. The error text matches etcd's.
     """
     if change.type is ConfChangeType.REMOVE_NODE:
         _check_removal(change.node_id, standing, rules)
@@ -86,19 +87,19 @@ def check(change: ConfChange, standing: LeaderView, rules: Rules) -> None:
 
 
 def _check_addition(change: ConfChange, standing: LeaderView, rules: Rules) -> None:
-    """Check the addition of a member. For the quorum check, the new member counts as disconnected."""
+    """Check that a member can be added. The quorum check treats the new member as disconnected."""
     is_learner = change.type is ConfChangeType.ADD_LEARNER
     if rules.is_strict and not is_learner:
         voters = standing.voters()
         started = _started_count(voters)
-        # A single voter may always add a second one, or the cluster could never grow.
+        # Always allow a cluster with one voter to add a second, since it could not grow otherwise.
         if not (started == 1 and len(voters) == 1):
             _require_started(started, len(voters) + 1)
             _require_connected(_connected_count(voters, standing), len(voters) + 1)
     if standing.member(change.node_id) is not None:
         raise MemberExist
     if change.node_id in standing.removed:
-        raise MemberNotFound(f"the id {change.node_id:x} was removed and cannot come back")
+        raise MemberNotFound(f"member id {change.node_id:x} was removed and cannot be reused")
     _check_urls(change, standing)
     if is_learner:
         count = sum(each.is_learner for each in standing.members)
@@ -109,14 +110,14 @@ def _check_addition(change: ConfChange, standing: LeaderView, rules: Rules) -> N
 
 
 def _check_urls(change: ConfChange, standing: LeaderView) -> None:
-    """Refuse an empty list of URLs, and URLs that belong to another member."""
+    """Check that the change specifies at least one peer URL, and that no other member uses any of them."""
     urls = _MEMBER_DECODER.decode(change.context).peer_urls if change.context else ()
     if not urls:
-        raise MemberBadURLs("none is given")
+        raise MemberBadURLs("no peer URLs were specified")
     for other in standing.members:
         for url in other.peer_urls:
             if other.id != change.node_id and url in urls:
-                raise PeerURLExist(f"{url} is a peer URL of member {other.id:x}")
+                raise PeerURLExist(f"peer URL {url} is already used by member {other.id:x}")
 
 
 def _check_promotion(node_id: NodeID, standing: LeaderView, rules: Rules) -> None:
@@ -125,7 +126,9 @@ def _check_promotion(node_id: NodeID, standing: LeaderView, rules: Rules) -> Non
         raise MemberNotFound
     match = standing.last_index if node_id == standing.leader else standing.matches.get(node_id, 0)
     if match * 100 < standing.last_index * _IN_SYNC_PERCENT:
-        raise LearnerNotReady(f"the learner has {match} of {standing.last_index} entries")
+        raise LearnerNotReady(
+            f"the learner has replicated {match} of {standing.last_index} entries"
+        )
     voters = standing.voters()
     if rules.is_strict and member.is_learner:
         _require_started(_started_count(voters) + 1, len(voters) + 1)
@@ -141,8 +144,8 @@ def _check_removal(node_id: NodeID, standing: LeaderView, rules: Rules) -> None:
         return
     rest = [each for each in standing.voters() if each.id != node_id]
     if not rest:
-        # This is refused even without the strict check, because no voter would be left to keep the data.
-        raise MemberNotEnoughStarted("it is the last voting member")
+        # Reject this even if strict checking is disabled, because no voter would be left to store the data.
+        raise MemberNotEnoughStarted("cannot remove the last voting member")
     if not rules.is_strict:
         return
     _require_started(_started_count(rest), len(rest))
@@ -167,7 +170,7 @@ def _require_started(started: int, voters_count: int) -> None:
     quorum = _quorum(voters_count)
     if started < quorum:
         raise MemberNotEnoughStarted(
-            f"{started} of {voters_count} voting members would be started, but a quorum needs {quorum}"
+            f"only {started} of {voters_count} voting members would be started, but a quorum requires {quorum}"
         )
 
 
@@ -175,5 +178,5 @@ def _require_connected(connected: int, voters_count: int) -> None:
     quorum = _quorum(voters_count)
     if connected < quorum:
         raise Unhealthy(
-            f"{connected} of {voters_count} voting members would be connected, but a quorum needs {quorum}"
+            f"only {connected} of {voters_count} voting members would be connected, but a quorum requires {quorum}"
         )

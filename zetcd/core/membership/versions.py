@@ -1,8 +1,9 @@
-"""Decides which version to assume for each member. This module performs no I/O.
+"""Determines which version each member is assumed to be running. This module performs no I/O.
 
-There are two sources. A member publishes its log version after each start, so that it is known while the member is
-stopped. That value can be stale after a rollback, because 0.2.0 publishes only once it has a leader, and 0.1.0 never
-does. So every member also notes the version of the frames that it receives. The lower of the two versions is used.
+A member's version is known from two sources. First, each member publishes its log version on startup, so the version
+remains available while the member is stopped. This value can be stale after a rollback, because release 0.2.0 does not
+publish until it has a leader, and 0.1.0 never publishes a version. Second, each member records the version in the
+frames that it receives from its peers. The lower of the two versions is used.
 """
 
 from __future__ import annotations
@@ -20,12 +21,12 @@ def versions_of(
     published: Callable[[NodeID], int],
     running: Iterable[MemberVersion],
 ) -> tuple[MemberVersion, ...]:
-    """Return the version to assume for each member, omitting members that have never run.
+    """Return the assumed version of each member, omitting members that have never started.
 
     Args:
         members: The member table.
-        published: The log version that the log has for a member.
-        running: The version in each member's latest frames.
+        published: A function that returns a member's published log version.
+        running: The version seen in the latest frames received from each member.
     """
     heard = {each.id: each for each in running}
     found: list[MemberVersion] = []
@@ -41,5 +42,5 @@ def versions_of(
 
 
 def older_than(log_version: int, versions: Iterable[MemberVersion]) -> tuple[NodeID, ...]:
-    """Return the members that cannot execute entries of ``log_version``."""
+    """Return the ids of the members whose release is too old to execute entries that require ``log_version``."""
     return tuple(each.id for each in versions if each.log_version < log_version)

@@ -1,14 +1,14 @@
-"""The interface between the store and the backend that holds its tables. It is independent of any backend.
+"""Defines the interface that a storage backend must implement to hold the store's tables.
 
-There are two kinds of table. A plain table maps a key to one value, and a multi-value table maps a key to a sorted set
-of values (LMDB's DUPSORT). `zetcd.runtime.lmdb.backend` keeps tables in LMDB, and the tests have one that keeps them in
-memory.
+There are two kinds of table. A plain table maps each key to one value, and a multi-value table maps each key to a
+sorted set of values (LMDB's DUPSORT). `zetcd.runtime.lmdb.backend` implements the interface with LMDB, and the tests
+provide an in-memory implementation.
 
 Invariants
-    - A transaction sees one state of all tables: the one at its start plus, in a write transaction,
-      its own changes.
-    - There is at most one write transaction at a time; it is atomic.
-    - No read transaction is held across a wait, because its pages could not be reused meanwhile.
+    - A transaction sees a consistent view of all tables as of the time it began. A write transaction also sees its own
+      changes.
+    - Write transactions are atomic, and only one can be open at a time.
+    - A process never waits with a read transaction open, because that would prevent pages from being reused.
 """
 
 from __future__ import annotations
@@ -20,133 +20,140 @@ from typing import Final, NamedTuple, Protocol, Self
 
 
 class Table(IntEnum):
-    """The tables of a member; ``zetcd.core.mvcc`` describes what the first three hold."""
+    """The tables in a member's store. See ``zetcd.core.mvcc`` for the contents of the first three."""
 
     #: main revision, sub-revision → record of one change.
     REV = 0
     #: index key → one entry per revision of the key, newest first (multi-value).
     INDEX = 1
-    #: lease id → index keys attached to it (multi-value).
+    #: lease id → index keys of the keys attached to the lease (multi-value).
     LEASE_KEYS = 2
     #: lease id → granted and remaining TTL.
     LEASE = 3
     #: member id → encoded `Member`.
     MEMBER = 4
-    #: kind of alarm, member id → encoded `AlarmMember`.
+    #: alarm type, member id → encoded `AlarmMember`.
     ALARM = 5
     #: Users, roles, limits and the auth state; see `zetcd.core.apply.auth_tables`.
     AUTH = 6
-    #: Name → store state, membership, identity.
+    #: Named records that contain the store's state, the membership and the member's identity.
     META = 7
-    #: First index key of a block → number of live keys in the block (`zetcd.core.mvcc.key_blocks`). Version 0.1.0 has
-    #: no such table.
+    #: First index key of a block → number of live keys in the block (`zetcd.core.mvcc.key_blocks`). This table does not
+    #: exist in version 0.1.0.
     COUNT = 8
 
 
-#: Tables whose keys have sorted sets of values.
+#: The tables that map each key to a sorted set of values.
 MULTI_VALUE_TABLES: Final = frozenset({Table.INDEX, Table.LEASE_KEYS})
 #: The multi-value tables whose values all have the same size.
 FIXED_VALUE_TABLES: Final = frozenset({Table.INDEX})
-#: Longest key of a table, and longest value of a multi-value table, in bytes (LMDB's limit).
+#: LMDB's limit on the size of a key, in bytes. It also applies to the values in a multi-value table.
 KEY_BYTES_MAX: Final = 511
 
 
 class ReadTable(Protocol):
-    """One table as a transaction sees it."""
+    """Read access to a table within a transaction."""
 
     def get(self, key: bytes) -> bytes | None:
-        """Return the (first) value of ``key``, or None."""
+        """Return the value of ``key`` (the first one in a multi-value table), or None if the key does not exist."""
 
     def find(self, key: bytes) -> bytes | None:
-        """Like `get`, but always search from the root, because the shortcuts of `get` can miss a damaged page."""
+        """Like `get`, but always search from the root page.
+
+        `get` takes shortcuts that can leave a damaged page undetected.
+        """
 
     def count_keys(self, keys_max: int) -> int:
         """Count up to ``keys_max`` keys without reading their values."""
 
     def get_many(self, keys: Sequence[bytes]) -> list[bytes]:
-        """Return the (first) value of each key, all of which must exist."""
+        """Return the first (or only) value of each key. All of the keys must exist."""
 
     def scan(self, start: bytes, stop: bytes | None) -> Iterator[tuple[bytes, bytes]]:
-        """Yield (key, first value) for each key in ``[start, stop)``, ascending. A stop of None is unbounded.
+        """Yield (key, first value) for each key in ``[start, stop)``, in ascending order.
 
-        The table must not be changed while the iterator is in use.
+        If ``stop`` is None, the range has no upper bound. The table must not be modified during iteration.
         """
 
     def first_values(
         self, start: bytes, stop: bytes | None, keys_max: int
     ) -> tuple[list[bytes], bytes | None]:
-        """Return the values of the first ``keys_max`` pairs that `scan` yields.
+        """Return only the values of the first ``keys_max`` pairs that `scan` would yield.
 
-        Counting needs only the values, and this costs a third as much as `scan`.
+        The values are sufficient for counting keys, and fetching them alone costs a third as much as `scan`.
 
         Returns:
-            The first value of each key, and the next key in the range, or None if there is none.
+            A pair consisting of a list with the first value of each key, and the next key in the range (None if the
+            range is exhausted).
         """
 
     def first_items(
         self, start: bytes, stop: bytes | None, keys_max: int
     ) -> list[tuple[bytes, bytes]]:
-        """Return the first ``keys_max`` pairs that `scan` would yield, at half the cost."""
+        """Return the first ``keys_max`` pairs that `scan` would yield. This is twice as fast as calling `scan`."""
 
     def last_items(
         self, start: bytes, stop: bytes | None, keys_max: int
     ) -> list[tuple[bytes, bytes]]:
-        """Return the last ``keys_max`` pairs that `scan` yields, descending."""
+        """Return the last ``keys_max`` pairs that `scan` would yield, in descending order."""
 
     def last_key(self) -> bytes | None:
-        """Return the greatest key, or None if the table is empty."""
+        """Return the last key in sort order, or None if the table is empty."""
 
     def seek_value(self, key: bytes, value: bytes) -> bytes | None:
-        """Return the first value of ``key`` that is at least ``value``, or None (multi-value)."""
+        """Return the first value of ``key`` that is >= ``value`` in a multi-value table, or None if there is none."""
 
     def values(self, key: bytes) -> list[bytes]:
-        """Return all values of ``key``, ascending (multi-value)."""
+        """Return all values of ``key`` in a multi-value table, in ascending order."""
 
     def values_from(self, key: bytes, value: bytes, values_max: int) -> list[bytes]:
-        """Return the first ``values_max`` values of ``key`` that are at least ``value`` (multi-value)."""
+        """Return up to ``values_max`` values of ``key`` in a multi-value table, starting from ``value``."""
 
     def pairs_from(
         self, first: tuple[bytes, bytes], stop: bytes | None, pairs_max: int
     ) -> list[tuple[bytes, bytes]]:
-        """Return up to ``pairs_max`` pairs of a multi-value table, from ``first`` until the key ``stop``."""
+        """Return up to ``pairs_max`` pairs of a multi-value table, starting at ``first`` and ending at key ``stop``."""
 
     def count(self) -> int:
         """Return the number of (key, value) pairs."""
 
     def left_compressed(self) -> ReadTable:
-        """Return a view of the table that leaves records compressed (`compression`).
+        """Return a view of the table that does not decompress records (see `compression`).
 
-        Such records can be written unchanged to a store with checksums.
+        Records read through the view can be written unchanged to a store that uses checksums.
         """
 
     def damaged(self, reason: str) -> Exception:
-        """Return the exception to raise for inconsistent tables. The backend also raises it for a damaged value."""
+        """Return the exception to raise when the tables are inconsistent.
+
+        The backend raises the same exception when it reads a damaged value.
+        """
 
 
 class WriteTable(ReadTable, Protocol):
-    """One table as a write transaction sees and changes it."""
+    """Read and write access to a table within a write transaction."""
 
     def put(self, key: bytes, value: bytes) -> None:
         """Set the value of ``key`` in a plain table."""
 
     def append(self, key: bytes, value: bytes) -> None:
-        """Add ``key`` to a plain table. It must be greater than all existing keys."""
+        """Append ``key`` to a plain table. The key must sort after all existing keys."""
 
     def add(self, key: bytes, value: bytes) -> None:
-        """Add ``value`` to the values of ``key`` (multi-value)."""
+        """Add ``value`` to the values of ``key`` in a multi-value table."""
 
     def delete(self, key: bytes) -> bool:
-        """Remove ``key`` and all its values; return whether it was there."""
+        """Remove ``key`` and all of its values, and return whether the key existed."""
 
     def discard(self, key: bytes, value: bytes) -> bool:
-        """Remove one value of ``key``; return whether it was there (multi-value)."""
+        """Remove one value of ``key`` from a multi-value table, and return whether the value existed."""
 
 
 class ReadTransaction(Protocol):
-    """A consistent view of all tables; a context manager that releases the view on exit."""
+    """A consistent view of all tables. When used as a context manager, it releases the view on exit."""
 
     def table(self, table: Table) -> ReadTable:
-        """Return one table."""
+        """Return a read-only handle to the given table."""
 
     def __enter__(self) -> Self: ...
 
@@ -159,10 +166,10 @@ class ReadTransaction(Protocol):
 
 
 class WriteTransaction(Protocol):
-    """The single write transaction. As a context manager it commits on exit, or aborts after an exception."""
+    """An exclusive write transaction. As a context manager, it commits on success and aborts on an exception."""
 
     def table(self, table: Table) -> WriteTable:
-        """Return one table."""
+        """Return a writable handle to the given table."""
 
     def __enter__(self) -> Self: ...
 
@@ -175,44 +182,45 @@ class WriteTransaction(Protocol):
 
 
 class BackendSize(NamedTuple):
-    """The disk space that the tables use."""
+    """The backend's disk usage."""
 
-    #: Size of the file.
+    #: Size of the store file.
     file_bytes: int
-    #: The size of the pages in use, which counts against the quota.
+    #: Total size of the pages in use. This is the size that counts against the quota.
     used_bytes: int
-    #: How much the file may still grow. Not every value fits into free pages, so this may run out before the quota.
+    #: Number of bytes by which the file can still grow. Some values do not fit into the existing free pages, so this
+    #: space may run out before the quota is reached.
     room_bytes: int = 1 << 62
 
     def refusal(self, cost_bytes: int, quota_bytes: int) -> str:
-        """Return why a request that needs ``cost_bytes`` must be refused; empty if it fits.
+        """Return the reason for rejecting a request that requires ``cost_bytes``, or "" if there is enough space.
 
         Args:
-            cost_bytes: The most that the request can add.
-            quota_bytes: The limit on the bytes in use, or 0 if there is no quota.
+            cost_bytes: The maximum number of bytes that the request can add to the store.
+            quota_bytes: The maximum number of bytes that may be in use, or 0 if there is no quota.
         """
         if 0 < quota_bytes <= self.used_bytes + cost_bytes:
             return f"{self.used_bytes} of {quota_bytes} bytes are in use"
         if self.room_bytes < cost_bytes:
             return (
-                f"the store's file has {self.file_bytes} bytes and cannot grow: defragment it, or raise the "
-                f"limit on address space (ulimit -v, LimitAS=)"
+                f"the store file has reached {self.file_bytes} bytes and cannot grow; defragment it or raise the "
+                "address space limit (ulimit -v, LimitAS=)"
             )
         return ""
 
 
 class Backend(Protocol):
-    """The tables of one member."""
+    """The storage for a member's tables."""
 
     def read(self) -> ReadTransaction:
-        """Begin a read transaction; cheap enough for one per loop turn."""
+        """Begin a read transaction. This is cheap enough to call on every event loop iteration."""
 
     def write(self) -> WriteTransaction:
-        """Begin the write transaction."""
+        """Begin a write transaction."""
 
     def size(self, exact_from: int = 0) -> BackendSize:
-        """Return the disk space that the tables use.
+        """Return the backend's disk usage.
 
-        If the size including free pages is below ``exact_from``, free pages are reported as used, because walking a
-        long free list takes milliseconds.
+        If the total size including free pages is less than ``exact_from``, free pages are reported as used. This avoids
+        walking the free list, which can take milliseconds.
         """

@@ -1,7 +1,7 @@
-"""Counts what one request costs, and refuses the request when that exceeds its `Budget`.
+"""Tracks the cost of a request, and rejects the request if it exceeds its `Budget`.
 
-The count must be the same on every member. So it depends only on keys that are live at the revision that is read,
-and never on time, on tombstones, or on how far a compaction has come.
+Every member must compute the same cost. The cost therefore depends only on the keys that are live at the revision being
+read, and never on timing, tombstones or the progress of a compaction.
 """
 
 from __future__ import annotations
@@ -13,12 +13,12 @@ from zetcd.errors import LimitReached
 from zetcd.messages.kv import KeyValue
 from zetcd.messages.limits import Budget
 
-#: Bytes charged for each key in a response in addition to its key and value: its revisions, version and lease.
+#: Number of bytes charged for the metadata (revisions, version and lease) of each key-value pair in a response.
 KV_OVERHEAD_BYTES: Final = 16
 
 
 def response_bytes(kvs: Sequence[KeyValue]) -> int:
-    """Return the size that the keys in a response count towards `Budget.response_bytes`."""
+    """Return how many bytes the given key-value pairs count against `Budget.response_bytes`."""
     total = KV_OVERHEAD_BYTES * len(kvs)
     for kv in kvs:
         total += len(kv.key) + len(kv.value)
@@ -26,7 +26,7 @@ def response_bytes(kvs: Sequence[KeyValue]) -> int:
 
 
 class Meter:
-    """Tracks how much of its budget one request has used."""
+    """Tracks how much of its budget a request has consumed."""
 
     __slots__ = ("budget", "keys", "response_bytes")
 
@@ -36,7 +36,7 @@ class Meter:
         self.response_bytes = 0
 
     def visit(self, keys: int) -> None:
-        """Count live keys that the request visits.
+        """Charge the request for visiting the given number of live keys.
 
         Raises:
             LimitReached: the budget is exceeded.
@@ -44,12 +44,12 @@ class Meter:
         self.keys += keys
         if 0 < self.budget.keys < self.keys:
             raise LimitReached(
-                f"the request visits at least {self.keys} keys, and the limit for one request is "
+                f"the request would scan at least {self.keys} keys, but the per-request limit is "
                 f"{self.budget.keys}; split it into smaller ranges"
             )
 
     def answer(self, size: int) -> None:
-        """Count bytes of the response.
+        """Charge the request for ``size`` bytes of response data.
 
         Raises:
             LimitReached: the budget is exceeded.
@@ -57,6 +57,6 @@ class Meter:
         self.response_bytes += size
         if 0 < self.budget.response_bytes < self.response_bytes:
             raise LimitReached(
-                f"the response has at least {self.response_bytes} bytes, and the limit for one request is "
-                f"{self.budget.response_bytes}; ask for fewer keys or values at a time"
+                f"the response would be at least {self.response_bytes} bytes, but the per-request limit is "
+                f"{self.budget.response_bytes}; request fewer keys or values at a time"
             )

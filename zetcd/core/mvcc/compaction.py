@@ -1,17 +1,17 @@
-"""Compacts the history of keys. This is unrelated to the compaction of the Raft log.
+"""Compacts the key history. This is unrelated to Raft log compaction.
 
-`schedule_compaction` makes the history before a revision unreadable at once. `compact_step` then
-removes it, a bounded slice at a time, each in a write transaction that may also hold other work.
+`schedule_compaction` immediately makes the history before a given revision unreadable. `compact_step` then removes that
+history in slices of limited size. Each slice runs in a write transaction that it may share with other work.
 
-A compaction at R keeps each key's newest change at or before R, and removes all older ones. It also removes that
-newest change if it is a tombstone before R. A tombstone exactly at R stays, because a watch from R must still see
-it.
+Compacting at revision R keeps the latest change to each key at or before R, and removes all older changes. If that
+latest change is a tombstone older than R, it is removed as well. A tombstone exactly at R is retained, because a watch
+that starts at R must still see it.
 
-A compaction need not visit every live key. Before the previous compact revision, each key already has at most one
-change. So each record from there to R removes only the preceding change of its key, and the work is proportional to
-the number of new changes.
+Compaction does not have to visit every live key, because each key has at most one change left from before the previous
+compact revision. It only scans the records between the previous and the new compact revision, and removes the change
+that each one supersedes. The work is therefore proportional to the number of new changes.
 
-A restart resumes from the persisted position. Processing a record twice has no effect.
+After a restart, compaction resumes from the last saved position. It is safe to process a record twice.
 """
 
 from __future__ import annotations
@@ -36,14 +36,14 @@ from zetcd.core.mvcc.revision import (
 from zetcd.core.mvcc.state import StoreState
 from zetcd.errors import Compacted, FutureRev
 
-#: A step stops after reading this many bytes of records.
+#: Number of bytes of record data to read before ending a compaction step.
 STEP_BYTES_MAX = 4 * 1024 * 1024
 
 
 class CompactionStep(NamedTuple):
     """The result of one compaction step."""
 
-    #: Whether nothing is left to remove.
+    #: Whether the compaction is complete.
     is_finished: bool
     #: Number of changes that were removed.
     removed: int
@@ -52,11 +52,11 @@ class CompactionStep(NamedTuple):
 
 
 def check_compaction(state: StoreState, revision: Revision) -> None:
-    """Check that history can be dropped at ``revision``.
+    """Check that the store can be compacted at ``revision``.
 
     Raises:
-        Compacted: the revision is already compacted.
-        FutureRev: the revision has not been reached.
+        Compacted: the revision has already been compacted.
+        FutureRev: the revision is newer than the current revision.
     """
     if revision <= state.compact_revision:
         raise Compacted
@@ -65,7 +65,7 @@ def check_compaction(state: StoreState, revision: Revision) -> None:
 
 
 def schedule_compaction(state: StoreState, revision: Revision) -> None:
-    """Make the history before ``revision`` unreadable; the caller saves the state.
+    """Make the history before ``revision`` unreadable. The caller must save the state.
 
     Raises:
         Compacted, FutureRev: see `check_compaction`.
@@ -79,13 +79,13 @@ def schedule_compaction(state: StoreState, revision: Revision) -> None:
 
 
 def bump_revision(state: StoreState, amount: int) -> None:
-    """Skip ``amount`` revisions and compact at the new one, so that watchers of skipped revisions notice."""
+    """Skip ``amount`` revisions and compact at the new revision, so that watchers detect the gap."""
     state.current_revision += amount
     schedule_compaction(state, state.current_revision)
 
 
 def is_compacting(state: StoreState) -> bool:
-    """Return whether history is still to be removed."""
+    """Return whether a scheduled compaction still has history to remove."""
     return state.compact_finished_revision < state.compact_revision
 
 
@@ -97,14 +97,15 @@ def compact_step(
     removed_max: int = sys.maxsize,
     revision_max: Revision = sys.maxsize,
 ) -> CompactionStep:
-    """Compact the next records; the caller saves the state in the same transaction.
+    """Compact the next batch of records. The caller must save the state in the same transaction.
 
     Args:
-        transaction: Where to remove.
-        state: The store's state; changed in place.
-        records_max: Records to look at, at most.
-        removed_max: Removals after which the step ends. A removal costs more than a read.
-        revision_max: Remove only what a compaction at this revision would; never less than in an earlier step.
+        transaction: The transaction in which to remove records.
+        state: The store's state, which is updated in place.
+        records_max: The maximum number of records to examine.
+        removed_max: The number of removals after which to stop. This is a separate limit because removals cost more
+            than reads.
+        revision_max: The highest revision to compact up to. It must not decrease from one step to the next.
     """
     revision = min(state.compact_revision, revision_max)
     if state.compact_finished_revision >= revision:
@@ -131,14 +132,14 @@ def compact_step(
 
 
 class _Slice(NamedTuple):
-    """A batch of records, read in advance because the table must not change during a scan."""
+    """A batch of records that is read up front, because the table must not be modified during a scan."""
 
     items: list[tuple[bytes, bytes]]
     is_last: bool
 
 
 def _slice(rev: WriteTable, start: bytes, stop: bytes, records_max: int) -> _Slice:
-    """Return the next records, bounded by number and bytes."""
+    """Read the next batch of records, limited by both count and total size."""
     items: list[tuple[bytes, bytes]] = []
     total = 0
     for item in islice(rev.left_compressed().scan(start, stop), records_max):
@@ -152,7 +153,7 @@ def _slice(rev: WriteTable, start: bytes, stop: bytes, records_max: int) -> _Sli
 def _remove_superseded(
     rev: WriteTable, index: WriteTable, item: tuple[bytes, bytes], revision: Revision
 ) -> int:
-    """Remove the key's previous change, and also this change if it is an old tombstone."""
+    """Remove the change that a record supersedes, and the record itself if it is an old tombstone."""
     record_key, record = item[0], head_of(item[1])
     main, sub = unpack_key(record_key)
     place = index_key(key_of(record))

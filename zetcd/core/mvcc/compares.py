@@ -1,4 +1,4 @@
-"""Evaluates the compares of a transaction, in slices and within its budget."""
+"""Evaluates a transaction's comparisons in slices, while enforcing the transaction's budget."""
 
 from __future__ import annotations
 
@@ -13,19 +13,22 @@ from zetcd.messages.kv import Compare, CompareResult, CompareTarget
 
 
 class Compares:
-    """Evaluates the compares of one transaction. They all see the same state, so duplicates are evaluated once."""
+    """Evaluates the comparisons in one transaction.
+
+    All comparisons see the same state, so duplicates are evaluated only once.
+    """
 
     __slots__ = ("_known", "_meter", "_slicer")
 
     def __init__(self, slicer: Slicer, meter: Meter | None = None) -> None:
-        """Charge the visited keys to ``meter``, which is None if there is no budget."""
+        """Create an evaluator that charges visited keys to ``meter``. Pass None if there is no budget."""
         self._slicer = slicer
         self._meter = meter
-        #: The cached result and cost of each compare of a range.
+        #: The cached result and cost of each range comparison.
         self._known: dict[Compare, tuple[bool, int]] = {}
 
     def holds(self, view: View, compare: Compare) -> bool:
-        """Return whether a condition holds for its key, or for every key of its range.
+        """Return whether a comparison is true for its key, or for every key in its range.
 
         Raises:
             LimitReached: the budget is exceeded.
@@ -51,12 +54,12 @@ class Compares:
 
 
 def holds_for_missing(compare: Compare) -> bool:
-    """Return whether a condition holds for a missing key, which has no value and 0 in every other field."""
+    """Evaluate a comparison for a missing key, which has no value and whose other fields are all 0."""
     return compare.target is not CompareTarget.VALUE and is_true(compare, 0)
 
 
 def holds_for(view: View, compare: Compare, found: list[Found], slicer: Slicer) -> tuple[bool, int]:
-    """Return whether a condition holds for all the given keys, and the cost of the keys that were checked."""
+    """Return whether a comparison is true for all of the given keys, along with the cost of evaluating it."""
     target, cost = compare.target, 0
     if target is not CompareTarget.VALUE and target is not CompareTarget.LEASE:
         return _holds_in_index(compare, found)
@@ -69,7 +72,7 @@ def holds_for(view: View, compare: Compare, found: list[Found], slicer: Slicer) 
 
 
 def _holds_in_index(compare: Compare, found: Sequence[Found]) -> tuple[bool, int]:
-    """Evaluate `holds_for` on a field that is stored in the index."""
+    """Implement `holds_for` for comparisons whose target field is stored in the index."""
     target = compare.target
     for position, (_, packed) in enumerate(found):
         inverted_main, _, create_revision, version, _ = unpack_entry(packed)
@@ -83,7 +86,7 @@ def _holds_in_index(compare: Compare, found: Sequence[Found]) -> tuple[bool, int
 
 
 def is_true(compare: Compare, actual: int | bytes) -> bool:
-    """Return whether a condition holds for the value of its field."""
+    """Evaluate a comparison against the actual value of its target field."""
     result, operand = compare.result, compare.operand
     if result is CompareResult.EQUAL:
         return actual == operand
@@ -93,9 +96,9 @@ def is_true(compare: Compare, actual: int | bytes) -> bool:
 
 
 def _less(left: int | bytes, right: int | bytes) -> bool:
-    """Return ``left < right``. Validation has ensured that both have the same type."""
+    """Return ``left < right``. Request validation guarantees that both operands have the same type."""
     if isinstance(left, bytes):
-        assert isinstance(right, bytes), "operand does not fit its target"
+        assert isinstance(right, bytes), "the operand type does not match the comparison target"
         return left < right
-    assert isinstance(right, int), "operand does not fit its target"
+    assert isinstance(right, int), "the operand type does not match the comparison target"
     return left < right

@@ -1,11 +1,11 @@
-"""The format of a record whose value is compressed.
+"""Defines the format of records with compressed values.
 
-    0xC2 | CRC32C of the plain record (4 bytes) | header | key | zstd frame of the value
+    0xC2 | CRC32C of the uncompressed record (4 bytes) | header | key | value as a zstd frame
 
-Header and key stay plain, so checkpoints and compaction handle such a record without decompressing it.
-Each function takes plain and compressed records alike.
+The header and key are not compressed, so checkpoints and compaction can process a record without decompressing it.
+Every function in this module accepts both compressed and uncompressed records.
 
-Invariant: no value is more than `RATIO_MAX` times as large as its frame.
+Invariant: a value is at most `RATIO_MAX` times the size of its compressed frame.
 """
 
 from __future__ import annotations
@@ -18,10 +18,11 @@ import zstandard
 
 from zetcd.core.mvcc.record import HEADER_BYTES, unpack_header
 
-#: First byte of a compressed record. A plain record begins with a revision, which never grows that large.
+#: The first byte of a compressed record. An uncompressed record starts with a revision, which is never large enough to
+#: begin with this byte.
 COMPRESSED: Final = 0xC2
-#: Limit on the compression ratio. It bounds how much uncompressed data fits within a quota, and thus the size of a
-#: snapshot or a downgraded store. Kubernetes pods compress by a factor of four.
+#: Maximum compression ratio. It limits how much uncompressed data can fit within the quota, and therefore the size of a
+#: snapshot or a downgraded store. For comparison, Kubernetes pods compress by a factor of four.
 RATIO_MAX: Final = 16
 
 _PREFIX: Final = struct.Struct(">BI")
@@ -36,7 +37,11 @@ def is_compressed(record: bytes) -> bool:
 
 
 def compressed(record: bytes) -> bytes:
-    """Compress a record. Return it unchanged if that saves less than an eighth, or exceeds `RATIO_MAX`."""
+    """Compress a record if it is worthwhile.
+
+    The record is returned unchanged if compression would save less than an eighth of its size, or if the compression
+    ratio would exceed `RATIO_MAX`.
+    """
     if is_compressed(record):
         return record
     at: int = HEADER_BYTES + unpack_header(record)[4]
@@ -47,7 +52,7 @@ def compressed(record: bytes) -> bytes:
 
 
 def decompressed(record: bytes) -> bytes | None:
-    """Return the plain record; None if it is damaged."""
+    """Return the uncompressed record, or None if the record is damaged."""
     if not is_compressed(record):
         return record
     try:
@@ -62,7 +67,7 @@ def decompressed(record: bytes) -> bytes | None:
 
 
 def head_of(record: bytes) -> bytes:
-    """Return bytes that begin with the record's header and key."""
+    """Return a byte string that starts with the record's header and key, without decompressing the value."""
     if not is_compressed(record):
         return record
     key_length: int = unpack_header(record, _PREFIX_BYTES)[4]
@@ -70,14 +75,14 @@ def head_of(record: bytes) -> bytes:
 
 
 def plain_checksum(record: bytes) -> int:
-    """Return the CRC32C of the plain record."""
+    """Return the CRC32C of the uncompressed record."""
     if is_compressed(record):
         return int(_PREFIX.unpack_from(record)[1])
     return int(google_crc32c.value(record))
 
 
 def plain_size(record: bytes) -> int:
-    """Return the size of the plain record."""
+    """Return the uncompressed size of a record."""
     if not is_compressed(record):
         return len(record)
     head_bytes = len(head_of(record))

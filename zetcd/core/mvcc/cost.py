@@ -1,18 +1,19 @@
-"""Counts what the operations of a request will cost, before the first of them changes anything.
+"""Computes the cost of a request's operations before any of them modifies the store.
 
-These rules are fixed by log version 3, because members of every release must refuse the same requests.
+The cost rules below are part of log version 3 and must not change, because all members must reject the same requests
+regardless of their release.
 
-    put              nothing; one key if it reads the value that it replaces
-    delete           the keys that it deletes; their bytes with ``prev_kv``
-    revocation       the keys of the lease. An expiry has no budget
-    range            the keys that it returns, and one for every 512 that it only counts. All keys of the range if it
-                     is sorted or filtered. At a given revision, its keys at that revision, or its current keys if
-                     those are more. The bytes that it returns
-    compare          the keys up to the first one for which it fails (`zetcd.core.mvcc.txn`)
-    a value          that is compared, sorted by or copied counts one more key for each 16 KiB
+    put              free, or one key if it reads the previous value
+    delete           the deleted keys, plus their size if ``prev_kv`` is set
+    revocation       the keys attached to the lease. Lease expiry is not subject to a budget
+    range            the keys and bytes returned, plus one key for every 512 that are only counted. A sorted or
+                     filtered range is charged for all of its keys. A range at a specific revision is charged for its
+                     key count at that revision or its current key count, whichever is greater
+    compare          the keys checked, up to the first that fails the comparison (`zetcd.core.mvcc.txn`)
+    a value          one extra key per 16 KiB if it is compared, used for sorting or copied
 
-Each operation is counted against the state before the request. A range is also charged for the keys that earlier
-operations of the same request put into it.
+The cost of each operation is based on the state of the store before the request. A range read is also charged for any
+keys in its range that were written by earlier operations in the same request.
 """
 
 from __future__ import annotations
@@ -38,23 +39,23 @@ from zetcd.messages.kv import (
     SortTarget,
 )
 
-#: A value costs one extra key for each multiple of this size.
+#: A value is charged as one extra key for each multiple of this size.
 VALUE_BYTES_PER_KEY: Final = 16 * 1024
-#: Counting this many keys of a range costs as much as returning one.
+#: Counting this many keys in a range costs the same as returning one key.
 _COUNTED_PER_KEY: Final = 512
 
 
 def check_cost(view: View, operations: Sequence[RequestOp], meter: Meter, slicer: Slicer) -> None:
-    """Charge the cost of the operations, which must be valid and must not be transactions.
+    """Charge ``meter`` for the operations. They must be valid and must not include nested transactions.
 
     Raises:
         LimitReached: the budget is exceeded.
     """
     for operation in operations:
         if isinstance(operation, RangeRequest) and operation.revision > 0:
-            # Charge the range's current keys first: they are cheap to count, so a refusal is quick.
+            # Charge for the range's current keys first. They are cheap to count, so an oversized request fails fast.
             meter.visit(count_live(view, operation.key, operation.range_end, slicer))
-    #: The keys that were put, ascending, each with the size of its value.
+    #: The (key, value size) pairs written so far, sorted by key.
     written: list[tuple[bytes, int]] = []
     for operation in operations:
         slicer.worked(1)
@@ -69,7 +70,7 @@ def check_cost(view: View, operations: Sequence[RequestOp], meter: Meter, slicer
 
 
 def check_revocation(attached: ReadTable, lease: LeaseID, meter: Meter, slicer: Slicer) -> None:
-    """Count the keys of a lease; ``attached`` is the table LEASE_KEYS.
+    """Charge ``meter`` for the keys attached to a lease. ``attached`` is the LEASE_KEYS table.
 
     Raises:
         LimitReached: the budget is exceeded.
@@ -83,7 +84,7 @@ def check_revocation(attached: ReadTable, lease: LeaseID, meter: Meter, slicer: 
 
 
 def _count_put(view: View, request: PutRequest, meter: Meter, slicer: Slicer) -> int:
-    """Charge a put, and return the size of the key's new value."""
+    """Charge ``meter`` for a put, and return the size of the key's new value."""
     entry = view.entry(request.key) if request.prev_kv or request.ignore_value else None
     if entry is None:
         return len(request.value)
@@ -107,7 +108,7 @@ def _count_range(view: View, request: RangeRequest, meter: Meter, slicer: Slicer
     revision = view.resolve_revision(request.revision)
     count = count_live(view, request.key, request.range_end, slicer)
     if revision is not None:
-        # `check_cost` has charged the current keys.
+        # `check_cost` has already charged for the range's current keys.
         count_now, count = count, count_live(view, request.key, request.range_end, slicer, revision)
         meter.visit(max(0, count - count_now))
     elif _visits_all(request) and not request.count_only:
@@ -127,7 +128,7 @@ def _count_range(view: View, request: RangeRequest, meter: Meter, slicer: Slicer
 
 
 def _visits_all(request: RangeRequest) -> bool:
-    """Return whether a range must visit all of its keys despite its limit."""
+    """Return whether a range request has to visit every key in the range, regardless of its limit."""
     return bool(
         request.sort_target is not SortTarget.KEY
         or (request.sort_order is SortOrder.DESCEND and request.limit <= 0)
@@ -141,7 +142,7 @@ def _visits_all(request: RangeRequest) -> bool:
 def _count_written(
     written: list[tuple[bytes, int]], request: RangeRequest, meter: Meter, slicer: Slicer
 ) -> None:
-    """Charge a range for the keys that earlier operations of the same request put into it."""
+    """Charge a range read for the keys that were written to its range earlier in the same request."""
     low, high = bisect_left(written, (request.key, 0)), len(written)
     if request.range_end != TO_END:
         high = bisect_left(written, (request.range_end or request.key + b"\0", 0))

@@ -1,7 +1,8 @@
-"""Caches the wire encoding of the keys that range requests have read.
+"""Caches the wire encoding of the key-value pairs returned by range requests.
 
-As in `recent`, cached keys never go stale, because an index entry permanently identifies one change. Listing cached
-keys reads only the index, and builds no `KeyValue`. All readers of a store that use the same encoding share one cache.
+As in `recent`, cached data never becomes stale, because an index entry always refers to the same change. A range over
+cached keys only has to read the index, and does not create any `KeyValue` objects. Readers that use the same store and
+the same encoding share a cache.
 """
 
 from __future__ import annotations
@@ -14,11 +15,11 @@ from zetcd.core.mvcc.reading import Reading
 from zetcd.core.mvcc.view import Found
 from zetcd.messages.kv import KeyValue
 
-#: Size at which the cache is cleared.
+#: The cache is cleared when it reaches this size.
 BYTES_MAX: Final = 16 * 1024 * 1024
-#: Memory overhead of a cached key, in addition to its encoding.
+#: Memory overhead of each cache entry, excluding the encoded data.
 _KEY_COST_BYTES: Final = 200
-#: Size limit of a cached key. Encoding a larger key costs little more than copying it.
+#: Maximum size of a cached key-value pair. Encoding a larger pair costs little more than copying it.
 _KEPT_BYTES_MAX: Final = 8 * 1024
 
 
@@ -34,20 +35,20 @@ class _Encoded:
 
 
 class EncodedKeys:
-    """Encoded keys with their values, by index entry."""
+    """A cache that maps index entries to encoded key-value pairs."""
 
     __slots__ = ("_encode", "_kept", "held_bytes")
 
     def __init__(self, encode: Callable[[KeyValue], bytes]) -> None:
-        """Start with an empty cache. ``encode`` encodes one key."""
+        """Create an empty cache that uses ``encode`` to encode each key-value pair."""
         self._encode = encode
         self._kept: dict[bytes, _Encoded] = {}
         self.held_bytes = 0
 
     def read(self, reading: Reading, found: list[Found], bytes_max: int) -> tuple[list[bytes], int]:
-        """Return the encodings of the first found keys, and their size.
+        """Encode as many leading items of ``found`` as fit, and return the encoded pairs and their total size.
 
-        The result has at least one key, and otherwise stays within ``bytes_max``.
+        The result is limited to ``bytes_max``, but always contains at least one pair.
         """
         kept = self._kept
         known = [kept.get(entry) for _, entry in found]
@@ -66,7 +67,7 @@ class EncodedKeys:
     def _fill(
         self, reading: Reading, found: list[Found], known: list[_Encoded | None], portion: range
     ) -> _Encoded:
-        """Read and encode the keys in ``portion`` that are missing from ``known``, and return the first of them."""
+        """Read and encode the keys in ``portion`` that are missing from ``known``. Return the first new encoding."""
         missing = [at for at in portion if known[at] is None]
         for number, kv in enumerate(read_changes(reading, [found[at] for at in missing])):
             at = missing[number]

@@ -1,12 +1,12 @@
-"""Implements HashKV, a checksum of the keys at a revision that is equal on all members.
+"""Implements HashKV, a checksum of the keys at a given revision. It must be identical on all members.
 
-The hash is CRC-32C over the table's name and then key and record of changes up to the revision, in revision order.
-Which changes count depends on when the revision was written:
+The hash is a CRC-32C of the table name followed by the key and record of each included change, in revision order, up to
+the requested revision. Which changes are included depends on when that revision was written:
 
-    since the cluster has version 0.4.0    the newest change of each key that lives at the revision. No compaction
-                                           changes that hash
-    before, or with ``has_history``        all that survive the compact revision, removed yet or not. Earlier releases
-                                           compute the same
+    cluster version 0.4.0 or later         the latest change to each key that is live at the revision. Compaction
+                                           does not affect this hash
+    earlier, or with ``has_history``       all changes that survive the latest compaction, even if it is still
+                                           running. This matches the hash computed by earlier releases
 
 `HashKV` works in slices, each in a fresh read transaction, so that no transaction stays open for long.
 """
@@ -30,10 +30,11 @@ from zetcd.errors import Compacted, FutureRev
 from zetcd.messages.cluster import HashKVResponse
 from zetcd.messages.kv import ResponseHeader
 
-#: Bytes of records after which a slice ends.
+#: Number of bytes of record data to hash before ending a slice.
 SLICE_BYTES_MAX: Final = 4 * 1024 * 1024
 _NAME: Final = b"key"
-#: The META key that stores the last revision whose hash includes history, and the previous compact revision.
+#: The key in the META table under which two revisions are stored: the last revision whose hash includes history, and
+#: the previous compact revision.
 LIVE_HASH_KEY: Final = b"live_hash"
 _LIVE_HASH: Final = struct.Struct(">QQ")
 
@@ -46,7 +47,7 @@ def begin_live_hash(transaction: WriteTransaction, state: StoreState) -> None:
 
 
 def end_live_hash(transaction: WriteTransaction) -> None:
-    """Hash all revisions as earlier releases do."""
+    """Revert to the hashing method used by earlier releases, for all revisions."""
     transaction.table(Table.META).delete(LIVE_HASH_KEY)
 
 
@@ -59,36 +60,40 @@ def note_compaction(transaction: WriteTransaction, before: Revision) -> None:
 
 
 class HashResult(NamedTuple):
-    """A finished hash."""
+    """The result of a HashKV computation."""
 
     hash: int
-    #: The store's compact revision. As in etcd, a hash at exactly that revision reports the previous one.
+    #: The store's compact revision. As in etcd, the previous compact revision is reported instead if the hash was
+    #: requested at exactly the compact revision.
     compact_revision: Revision
     #: The last revision that the hash covers.
     hash_revision: Revision
-    #: Current revision when the hash was finished.
+    #: The store's current revision at the time the hash was completed.
     current_revision: Revision
 
     def response(self, raft_term: Term) -> HashKVResponse:
-        """Return the answer to a `HashKVRequest`."""
+        """Build the response to a `HashKVRequest`."""
         header = ResponseHeader(self.current_revision, raft_term)
         return HashKVResponse(header, self.hash, self.compact_revision, self.hash_revision)
 
 
 class HashKV:
-    """Computes one hash, slice by slice.
+    """Computes a hash of the store incrementally, one slice at a time.
 
     Invariants:
-        - ``revision`` is pinned by the first slice.
-        - A hash with history starts over if a compaction runs meanwhile, so the result is always that of one
-          point in time.
+        - ``revision`` does not change after the first slice.
+        - A hash that includes history is restarted if a compaction occurs during the computation, so the result always
+          reflects a single point in time.
     """
 
     __slots__ = ("_compact_revision", "_crc", "_has_history", "_is_named", "_next", "revision")
 
     def __init__(self, revision: Revision = 0, *, has_history: bool = False) -> None:
-        """Prepare to hash up to ``revision``. A value of 0 or less means the current revision at the first slice."""
-        #: The last revision to hash. If none was requested, this is 0 until the first slice.
+        """Prepare to hash the store up to ``revision``.
+
+        If ``revision`` is 0 or less, the revision that is current when the first slice runs is used.
+        """
+        #: The last revision to hash. If no revision was requested, this is 0 until the first slice runs.
         self.revision = max(revision, 0)
         self._is_named = revision > 0
         self._has_history = has_history
@@ -97,10 +102,10 @@ class HashKV:
         self._next = b""
 
     def step(self, transaction: ReadTransaction, *, records_max: int) -> HashResult | None:
-        """Hash the next records; return the result after the last one.
+        """Hash the next batch of records. Return the result when finished, or None if there is more to do.
 
         Raises:
-            FutureRev: the revision has not been reached.
+            FutureRev: the revision is newer than the current revision.
             Compacted: the revision has been compacted.
         """
         state = load_state(transaction)
@@ -129,7 +134,10 @@ class HashKV:
         return HashResult(self._crc, self._compact_revision, self.revision, state.current_revision)
 
     def _follow(self, transaction: ReadTransaction, state: StoreState) -> None:
-        """Decide at the first slice whether the hash includes history. If it does, restart after a compaction."""
+        """Choose the hashing method on the first slice, and restart if a compaction has invalidated the hash.
+
+        Compaction only affects hashes that include history.
+        """
         packed = transaction.table(Table.META).get(LIVE_HASH_KEY)
         since, before = (self.revision, 0) if packed is None else _LIVE_HASH.unpack(packed)
         is_first = not self._next
@@ -144,7 +152,7 @@ class HashKV:
         )
 
     def _counts(self, view: View, record_key: bytes, record: bytes) -> bool:
-        """Return whether a change is part of the hash."""
+        """Return whether a change should be included in the hash."""
         main, _ = unpack_key(record_key)
         newest_at = self._compact_revision if self._has_history else self.revision
         if main > newest_at:

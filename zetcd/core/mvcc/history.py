@@ -1,11 +1,12 @@
-"""Reads the history up to one revision in short transactions, while writes to the store continue.
+"""Reads the history up to a given revision in short transactions, while writes to the store continue.
 
-Records never change, so those up to a revision are the same in every later transaction, until a compaction removes
-them. The reader asks the apply actor to remove everything before its compact revision and nothing after it
-(`zetcd.core.apply.Applier.hold_history`), and waits until that is done. Every slice checks that the hold is still in
-place. If the request was lost, the reader fails rather than return a history with gaps.
+Records are immutable, so every later transaction sees the same records up to a given revision until a compaction
+removes them. The reader asks the apply actor to finish compacting up to the reader's compact revision and to hold
+compaction there (`zetcd.core.apply.Applier.hold_history`). It waits for that to happen, and then checks in every slice
+that the hold is still in place. If the hold request was lost, the reader fails instead of returning an incomplete
+history.
 
-Each record is compared with its entry in the index, and the records are counted, so damage is not passed on.
+To avoid propagating damaged data, the reader checks each record against its index entry and verifies the record count.
 """
 
 from __future__ import annotations
@@ -21,12 +22,13 @@ from zetcd.core.mvcc.revision import MAIN_MAX, SUB_MAX, pack_entry, pack_key, un
 from zetcd.core.mvcc.state import StoreState, load_state
 from zetcd.errors import Compacted
 
-#: Overhead charged for each record, so that a slice of small records takes no longer than one of large records.
+#: Overhead added to the size of each record, so that a slice of small records takes no longer than a slice of large
+#: ones.
 _RECORD_COST_BYTES: Final = 512
 
 
 def index_pair(record_key: bytes, record: bytes) -> tuple[bytes, bytes]:
-    """Return the index key and the index entry of a record, which may be compressed."""
+    """Return the index key and index entry for a compressed or uncompressed record."""
     record = head_of(record)
     main, sub = unpack_key(record_key)
     create_revision, version, _, flags, key_length = unpack_header(record)
@@ -38,43 +40,43 @@ def index_pair(record_key: bytes, record: bytes) -> tuple[bytes, bytes]:
 
 
 class HistoryReader:
-    """The records of a store as it was at one moment, in the order of their revisions."""
+    """Reads a store's records as of a single point in time, in revision order."""
 
     def __init__(self, state: StoreState, *, is_written: bool, decompresses: bool = True) -> None:
-        """Read up to the current revision of ``state``.
+        """Prepare to read the records up to the current revision in ``state``.
 
         Args:
-            state: The store's state at that moment. The reader takes ownership of it.
-            is_written: False if nothing writes to the store, so that an unfinished compaction stays unfinished.
-            decompresses: If False, records that are stored compressed are returned compressed.
+            state: The store's state at the point in time to read. The reader takes ownership of this object.
+            is_written: Whether the store has a writer. Without one, an unfinished compaction will never complete.
+            decompresses: Whether to decompress records. If False, they are returned as stored.
         """
         if is_written:
             state.compact_finished_revision = state.compact_next_main = state.compact_revision
             state.compact_next_sub = 0
-        #: The `StoreState` that matches the records that this reader returns.
+        #: The `StoreState` that corresponds to the records returned by this reader.
         self.state = state
         self._is_written = is_written
         self._decompresses = decompresses
-        #: Whether the last step found history that the apply actor has yet to remove.
+        #: Whether the reader is waiting for the apply actor to remove compacted history, as of the latest step.
         self.is_waiting = False
-        #: Whether a later compaction waits for this reader.
+        #: Whether this reader is blocking a newer compaction.
         self.delays_compaction = False
         self.is_done = False
         self._last = b""
         self._stop = pack_key(state.current_revision + 1, 0)
-        #: The number of records before ``_counted_stop`` that are still unread.
+        #: The number of records before ``_counted_stop`` that have not been read yet.
         self._unseen = 0
-        #: The upper bound of the records that were counted, or b"" before the first step counts them.
+        #: The key up to which records were counted, or b"" until the first step has counted them.
         self._counted_stop = b""
 
     def step(self, transaction: ReadTransaction, bytes_max: int) -> list[tuple[bytes, bytes]]:
-        """Return about ``bytes_max`` of the next records with their keys.
+        """Return the next batch of (key, record) pairs, about ``bytes_max`` bytes in total.
 
-        The result can be empty before ``is_done`` is set.
+        The result may be empty even if ``is_done`` is not set yet.
 
         Raises:
-            Compacted: a later compaction has removed some records; begin again.
-            Exception: `ReadTable.damaged`, if records and index disagree.
+            Compacted: a newer compaction has removed some of the records, so the caller must start over.
+            Exception: the records do not match the index. The exception is created by `ReadTable.damaged`.
         """
         now = load_state(transaction)
         if self._is_written and not self._is_readable(now):
@@ -87,7 +89,9 @@ class HistoryReader:
             self._unseen = rev.count()
             entries = transaction.table(Table.INDEX).count()
             if entries != self._unseen:
-                raise rev.damaged(f"{self._unseen} records have {entries} entries in the index")
+                raise rev.damaged(
+                    f"the store has {self._unseen} records but {entries} index entries"
+                )
         records: list[tuple[bytes, bytes]] = []
         size = 0
         for item in rev.scan(self._last + b"\0", self._counted_stop):
@@ -102,12 +106,12 @@ class HistoryReader:
                 break
         self.is_done = size < bytes_max
         if self.is_done and self._unseen:
-            raise rev.damaged(f"the number of records is wrong by {abs(self._unseen)}")
+            raise rev.damaged(f"the record count is off by {abs(self._unseen)}")
         _check_index(transaction, records)
         return records
 
     def _is_readable(self, now: StoreState) -> bool:
-        """Return whether all history before the reader's compact revision is removed, and none after it."""
+        """Return whether compaction has progressed exactly as far as the reader's compact revision."""
         revision = self.state.compact_revision
         self.delays_compaction = now.compact_revision > revision
         self.is_waiting = now.compact_finished_revision < revision
@@ -126,4 +130,4 @@ def _check_index(transaction: ReadTransaction, records: list[tuple[bytes, bytes]
             raise index.damaged("a record is truncated") from None
         if not place or index.seek_value(place, entry) != entry:
             main, sub = unpack_key(record_key)
-            raise index.damaged(f"the index lacks the record of revision {main}.{sub}")
+            raise index.damaged(f"the record at revision {main}.{sub} is missing from the index")

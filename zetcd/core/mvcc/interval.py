@@ -1,4 +1,4 @@
-"""Sets of key ranges; used to find keys that a transaction writes twice."""
+"""Implements sets of key ranges, which are used to detect duplicate writes within a transaction."""
 
 from __future__ import annotations
 
@@ -11,8 +11,8 @@ class IntervalSet:
     """A union of ranges ``[start, end)``, kept sorted and disjoint.
 
     Invariants:
-        - ``_starts`` is ascending; range i ends at or before the start of range i + 1.
-        - An end of None is the end of the key space; only the last range has it.
+        - ``_starts`` is sorted in ascending order, and range i ends at or before the start of range i + 1.
+        - A range whose end is None extends to the end of the key space. Only the last range can do so.
     """
 
     __slots__ = ("_ends", "_starts")
@@ -23,13 +23,14 @@ class IntervalSet:
 
     @property
     def is_empty(self) -> bool:
-        """Whether the set contains no range."""
+        """Whether the set is empty."""
         return not self._starts
 
     def add(self, key: bytes, range_end: bytes) -> None:
-        """Add a request's range.
+        """Add the range specified by a request's ``key`` and ``range_end``.
 
-        An empty ``range_end`` selects only ``key``, and a zero byte selects all keys from ``key`` on.
+        An empty ``range_end`` selects only ``key``. A single zero byte selects all keys greater than or equal to
+        ``key``.
         """
         if not range_end:
             self._insert(key, key + b"\0")
@@ -39,12 +40,12 @@ class IntervalSet:
             self._insert(key, range_end)
 
     def update(self, other: IntervalSet) -> None:
-        """Add every range of ``other``."""
+        """Add all ranges from ``other`` to this set."""
         for start, end in zip(other._starts, other._ends, strict=True):
             self._insert(start, end)
 
     def ranges(self) -> list[tuple[bytes, bytes]]:
-        """Return the ranges, ascending, as key and ``range_end`` of a request."""
+        """Return the ranges in ascending order, as the (key, ``range_end``) pairs used in requests."""
         return [(start, end or TO_END) for start, end in zip(self._starts, self._ends, strict=True)]
 
     def covers(self, key: bytes) -> bool:
@@ -56,7 +57,7 @@ class IntervalSet:
         return end is None or key < end
 
     def _insert(self, start: bytes, end: bytes | None) -> None:
-        """Add a range, and merge it with the ranges that it touches."""
+        """Add a range, merging it with any overlapping or adjacent ranges."""
         low = bisect_right(self._starts, start)
         if low > 0:
             before = self._ends[low - 1]

@@ -1,17 +1,18 @@
-"""Counts keys without visiting them, by adding up the stored counts of blocks of adjacent keys.
+"""Counts keys without scanning them, by summing the counts stored for blocks of adjacent keys.
 
-Table COUNT divides the index into blocks of some hundred index keys. Each has a record under its first possible key:
+The COUNT table divides the index into blocks of a few hundred index keys. Each block has one record, keyed by the
+block's lower bound:
 
-    live keys now │ index keys at most │ revision of the last creation or deletion
+    live key count │ upper bound on the index key count │ revision of the last create or delete
 
-Worked example, with blocks that begin at a, f and m, the range [c, z):
+For example, if blocks start at keys a, f and m, the range [c, z) is counted as follows:
 
-    now             visit c to f, take the count of f, visit m to z
-    at revision 8   if block f has changed at 9, it is visited, too
+    now             scan from c to f, add the stored count of block f, then scan from m to z
+    at revision 8   the same, but block f is also scanned if it changed at revision 9
 
-`KeyCounts` (`zetcd.core.mvcc.key_count`) maintains the counts, and records in META the last log entry that they
-include. If that is not the store's last entry, the counts are ignored, because version 0.1.0, which does not maintain
-them, has written since.
+`KeyCounts` (`zetcd.core.mvcc.key_count`) maintains the counts, and records the last log entry that they reflect in the
+META table. Version 0.1.0 does not maintain the counts. If the recorded entry is not the last one applied, that version
+has since written to the store, and the counts are ignored.
 """
 
 from __future__ import annotations
@@ -26,20 +27,20 @@ from zetcd.core.mvcc.backend import ReadTransaction, Table, WriteTransaction
 from zetcd.core.mvcc.revision import ENTRY_BYTES, ENTRY_FLAGS, TOMBSTONE
 from zetcd.core.mvcc.state import StoreState
 
-#: Start of the first block, which is the smallest possible key.
+#: The lower bound of the first block. This is the smallest possible key.
 FIRST: Final = b"\0"
-#: The live-key count of a block that has not been counted yet.
+#: Placeholder for the live key count of a block that has not been counted yet.
 UNCOUNTED: Final = -1
 
-#: The META key of the `COUNTED_AT` record.
+#: The key of the `COUNTED_AT` record in the META table.
 COUNTED_AT_KEY: Final = b"key_counts"
-#: Layout of the record that dates the counts. It holds the index of the last entry that they include, and a version
-#: number that grows whenever a block changes.
+#: Layout of the record that shows whether the key counts are up to date. It contains the index of the last log entry
+#: that they reflect, and a version number that increases whenever a block changes.
 COUNTED_AT: Final = struct.Struct(">QQ")
 #: Layout of a block's record: number of live keys, number of index keys, and revision of the last change.
 BLOCK: Final = struct.Struct(">qQQ")
 
-#: Flag values of tombstone entries.
+#: All values of the flags byte that mark an entry as a tombstone.
 _DEAD_FLAGS: Final = bytes([flags for flags in range(256) if flags & TOMBSTONE])
 
 
@@ -50,9 +51,10 @@ def live_count(entries: Sequence[bytes]) -> int:
 
 
 class KeyBlocks:
-    """A reader's cached copy of the block counts, which is reused across transactions.
+    """A reader's cache of the per-block key counts, reused across transactions.
 
-    Invariant: block i has the index keys from ``_starts[i]`` up to ``_starts[i + 1]``, the last block all the others.
+    Invariant: block i covers the index keys from ``_starts[i]`` up to ``_starts[i + 1]``. The last block has no upper
+    bound.
     """
 
     __slots__ = ("_changed", "_live", "_sizes", "_starts", "_version")
@@ -61,7 +63,7 @@ class KeyBlocks:
         self._forget()
 
     def _forget(self) -> None:
-        #: Version of the loaded counts; 0 if there are no valid counts.
+        #: The version number of the loaded counts, or 0 if there are no valid counts.
         self._version = 0
         self._starts: list[bytes] = [FIRST]
         self._live: list[int] = [UNCOUNTED]
@@ -69,7 +71,7 @@ class KeyBlocks:
         self._changed: list[Revision] = [0]
 
     def refresh(self, transaction: ReadTransaction | WriteTransaction, state: StoreState) -> None:
-        """Load the counts that belong to ``state``, which must be the transaction's state."""
+        """Reload the block counts if they have changed. ``state`` must be the store state in ``transaction``."""
         counted_at = transaction.table(Table.META).get(COUNTED_AT_KEY)
         index, version = (0, 0) if counted_at is None else COUNTED_AT.unpack(counted_at)
         if counted_at is None or index != state.consistent_index:
@@ -80,7 +82,7 @@ class KeyBlocks:
     def _load(self, transaction: ReadTransaction | WriteTransaction, version: int) -> None:
         blocks = list(transaction.table(Table.COUNT).scan(FIRST, None))
         if not blocks:
-            # Version 0.1.0 leaves the table out when it defragments the store.
+            # Version 0.1.0 drops the COUNT table when it defragments the store.
             self._forget()
             return
         self._version = version
@@ -93,11 +95,11 @@ class KeyBlocks:
     def whole(
         self, place: bytes, stop: bytes | None, revision: Revision | None
     ) -> tuple[int, bytes | None, bytes | None]:
-        """Sum the stored counts of the consecutive whole blocks at the start of ``[place, stop)``.
+        """Sum the stored counts of the leading blocks that lie entirely within ``[place, stop)``.
 
         Returns:
-            Their number of live keys at ``revision`` (None means now), and the start and end of the part to visit
-            next. The start is None if nothing is left.
+            The number of live keys in those blocks at ``revision`` (None means the current revision), followed by the
+            start and end of the next subrange to scan. The start is None if the entire range has been counted.
         """
         starts = self._starts
         first = bisect_left(starts, place)
@@ -119,7 +121,7 @@ class KeyBlocks:
     def without_empty_edges(
         self, start: bytes, stop: bytes | None, revision: Revision | None
     ) -> tuple[bytes, bytes | None] | None:
-        """Trim blocks without live keys from both ends of ``[start, stop)``. Return None if nothing is left."""
+        """Trim empty blocks from both ends of ``[start, stop)``. Return None if none of its blocks has live keys."""
         starts = self._starts
         first = max(0, bisect_right(starts, start) - 1)
         last = len(starts) - 1 if stop is None else bisect_left(starts, stop) - 1
@@ -138,5 +140,5 @@ class KeyBlocks:
         return is_known and self._live[position] == 0
 
     def _end(self, position: int) -> bytes | None:
-        """Return the end of a block; None for the last block."""
+        """Return a block's upper bound, or None for the last block."""
         return self._starts[position + 1] if position + 1 < len(self._starts) else None

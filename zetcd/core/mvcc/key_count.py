@@ -1,11 +1,11 @@
-"""Maintains the key counts that `zetcd.core.mvcc.key_blocks` reads.
+"""Maintains the per-block key counts used by `zetcd.core.mvcc.key_blocks`.
 
-The one writer of the store has a `KeyCounts`. It is told of each key that is created or deleted, and saves the blocks
-that changed in the transaction of the change. Everything else is done in steps between other work:
+The store's single writer owns a `KeyCounts` object and notifies it whenever a key is created or deleted. The affected
+blocks are saved in the same transaction as the change. All other maintenance runs in small steps between other work:
 
-    a store without counts      is one uncounted block; each step counts some thousand keys of it
-    a block has grown           a step cuts it into several
-    blocks have few keys left   after a compaction they become one
+    a store without counts      starts as one uncounted block; each step counts a few thousand keys
+    an oversized block          is split into several blocks
+    nearly empty blocks         are merged after a compaction
 """
 
 from __future__ import annotations
@@ -26,34 +26,35 @@ from zetcd.core.mvcc.key_blocks import (
 from zetcd.core.mvcc.revision import decode_entry
 from zetcd.core.mvcc.state import StoreState
 
-#: Number of index keys in a new block. Counting a range visits about this many keys at its edges.
+#: Number of index keys in a new block. Counting a range requires scanning about this many keys in the partial blocks at
+#: its ends.
 BLOCK_KEYS: Final = 512
 #: Number of index keys above which a block is split.
 _BLOCK_KEYS_MAX: Final = 2 * BLOCK_KEYS
-#: Number of blocks created in one step, which takes less than a millisecond.
+#: Number of blocks created per step. A step takes less than a millisecond.
 _STEP_BLOCKS: Final = 8
 
 
 class KeyCounts(KeyBlocks):
-    """The writer's counts, including the changes of its open transaction.
+    """The writer's key counts, including the changes made in its open transaction.
 
     Invariants:
-        - A block that is counted has exactly as many live keys as its number says.
-        - ``_due`` has the starts of the blocks that are uncounted or too large.
+        - Once a block has been counted, its live key count is exact.
+        - ``_due`` contains the start key of every block that is uncounted or too large.
     """
 
     __slots__ = ("_due", "_is_new", "_touched")
 
     def __init__(self) -> None:
         super().__init__()
-        #: Positions of the blocks that are to be saved.
+        #: Positions of the blocks that have unsaved changes.
         self._touched: dict[int, None] = {0: None}
-        #: Whether the stored COUNT table is invalid, and must be rewritten.
+        #: Whether the stored COUNT table is invalid and must be rewritten.
         self._is_new = True
         self._due = list(self._starts)
 
     def restore(self, transaction: ReadTransaction, state: StoreState) -> None:
-        """Load the counts of a newly opened store, if they match its ``state``."""
+        """Load the key counts from a newly opened store, provided that they are up to date with ``state``."""
         super().refresh(transaction, state)
         if self._version:
             self._is_new = False
@@ -70,23 +71,23 @@ class KeyCounts(KeyBlocks):
 
     @property
     def counted_keys(self) -> int:
-        """How many live keys have been counted."""
+        """The number of live keys counted so far."""
         return sum([live for live in self._live if live != UNCOUNTED])
 
     @property
     def has_step(self) -> bool:
-        """Whether `step` has work to do between other transactions."""
+        """Whether any blocks are waiting to be counted or split by `step`."""
         return bool(self._due)
 
     def created(self, place: bytes, revision: Revision) -> None:
-        """Count a created key; ``place`` is its index key."""
+        """Add a newly created key to its block's count. ``place`` is the index key."""
         position = bisect_right(self._starts, place) - 1
         if self._live[position] == UNCOUNTED:
             return
         self._live[position] += 1
         self._changed[position] = revision
         self._touched[position] = None
-        # This overestimates the size if a deleted key is recreated, which is harmless.
+        # This overestimates the block size when a deleted key is recreated, but that is harmless.
         self._sizes[position] += 1
         if self._sizes[position] == _BLOCK_KEYS_MAX + 1:
             self._due.append(self._starts[position])
@@ -100,7 +101,7 @@ class KeyCounts(KeyBlocks):
             self._touched[position] = None
 
     def save(self, transaction: WriteTransaction, state: StoreState) -> None:
-        """Write the changed blocks, and record that the counts belong to ``state``."""
+        """Write the modified blocks, and mark the counts as up to date with ``state``."""
         if self._touched:
             table = transaction.table(Table.COUNT)
             if self._is_new:
@@ -116,11 +117,11 @@ class KeyCounts(KeyBlocks):
         transaction.table(Table.META).put(COUNTED_AT_KEY, counted_at)
 
     def step(self, transaction: WriteTransaction) -> None:
-        """Count or split the next block that needs it.
+        """Count or split the next pending block.
 
-        A large block takes several steps. The caller must call `save` in the same transaction.
+        Processing a large block takes several steps. The caller must call `save` in the same transaction.
         """
-        assert self._is_new or not self._touched, "changes were not saved"
+        assert self._is_new or not self._touched, "modified blocks must be saved first"
         start = self._due.pop()
         position = bisect_left(self._starts, start)
         stop, index = self._end(position), transaction.table(Table.INDEX)
@@ -151,8 +152,8 @@ class KeyCounts(KeyBlocks):
         self._touched.update(dict.fromkeys(range(position, position + len(starts))))
 
     def join(self, transaction: WriteTransaction) -> None:
-        """Merge neighbouring blocks that have few keys left. The caller saves them in the same transaction."""
-        assert self._is_new or not self._touched, "changes were not saved"
+        """Merge adjacent blocks that have few keys left. The caller must save them in the same transaction."""
+        assert self._is_new or not self._touched, "modified blocks must be saved first"
         table = transaction.table(Table.COUNT)
         kept: list[int] = []
         for position, live in enumerate(self._live):
@@ -162,7 +163,7 @@ class KeyCounts(KeyBlocks):
                 continue
             self._live[kept[-1]] += live
             self._changed[kept[-1]] = max(self._changed[kept[-1]], self._changed[position])
-            # The number of remaining index keys is unknown, so make the next step count them.
+            # The number of remaining index keys is unknown, so force a recount in the next step.
             self._sizes[kept[-1]] = _BLOCK_KEYS_MAX + 1
             self._touched[len(kept) - 1] = None
             table.delete(self._starts[position])

@@ -1,8 +1,9 @@
-"""Walks over the live keys of a range in key order, forwards or backwards, in batches of bounded cost.
+"""Iterates over the live keys in a range, in ascending or descending order, in batches of limited cost.
 
-A batch visits a bounded number of index keys, so it is empty if all of them are deleted. Blocks of such keys are then
-skipped (`key_blocks`). Long keys that share a prefix (their *head*) are indexed in hash order (`index_key`). Small
-groups of them are sorted within a batch, large ones by a `Sorter`.
+Each batch visits a limited number of index keys, so it may be empty if all of those keys have been deleted. In that
+case, the scan skips over blocks that contain only deleted keys (`key_blocks`). Long keys with a common prefix, called
+their *head*, are indexed in hash order (`index_key`) and have to be sorted. Small groups are sorted within a batch, and
+large groups use a `Sorter`.
 """
 
 from __future__ import annotations
@@ -25,24 +26,26 @@ from zetcd.core.mvcc.revision import ENTRY_BYTES
 from zetcd.core.mvcc.sorter import Sorter, inverted, terminated, unterminated
 from zetcd.core.mvcc.view import Found
 
-#: Maximum number of long keys in a batch. Each must be read from its record, which may be as large as a request.
+#: Maximum number of long keys in a batch. Each long key must be read from its record, and a record can be as large as
+#: an entire request.
 LONG_KEYS_MAX: Final = 16
-#: Appending this to the shared prefix of a group of long keys gives a bound above all of their index keys.
+#: Suffix that turns the common prefix of a group of long keys into an upper bound for the group's index keys.
 _GROUP_END: Final = b"\xff" * (LONG_BYTES - PLAIN_BYTES_MAX + 1)
-#: Number of keys that one unit of work counts by visiting them.
+#: Number of keys that can be counted per unit of work by scanning the index.
 _COUNTED_KEYS_PER_WORK: Final = 16
-#: Number of keys that one unit of work counts by summing block counts.
+#: Number of keys that can be counted per unit of work by summing block counts.
 _ADDED_KEYS_PER_WORK: Final = 16 * BLOCK_KEYS
-#: Maximum number of keys that one step visits to count them at an earlier revision.
+#: Maximum number of keys to visit per step when counting at a past revision.
 _PAST_KEYS_MAX: Final = 4 * BLOCK_KEYS
-#: If a batch has only deleted keys, and at least this many, the scan uses the block counts to skip ahead.
+#: If a batch contains at least this many keys and all of them are deleted, the scan uses the block counts to skip
+#: ahead.
 _DEAD_KEYS_MIN: Final = LONG_KEYS_MAX // 2
 
 
 class KeyScan:
-    """The live keys of ``[key, range_end)`` at the revision of a `Reading`.
+    """A scan of the live keys in ``[key, range_end)``, at the revision specified by a `Reading`.
 
-    Invariant: the remaining keys are ``_group``, then the index keys of ``[_start, _stop)``.
+    Invariant: the keys left to scan are those in ``_group``, followed by the index keys in ``[_start, _stop)``.
     """
 
     def __init__(
@@ -60,21 +63,21 @@ class KeyScan:
         self._group: Sorter | None = None
         self._group_head = b""
         self._is_index_done = bool(range_end) and stop is not None and stop <= start
-        #: Number of keys that were returned or counted.
+        #: Number of keys returned or counted so far.
         self.live_count = 0
 
     @property
     def is_done(self) -> bool:
-        """Whether nothing is left."""
+        """Whether the scan is complete."""
         return self._is_index_done and self._group is None
 
     @property
     def next_index_key(self) -> bytes | None:
-        """Where an ascending scan continues in the index; None while it is within a group of long keys."""
+        """The index key at which an ascending scan will resume, or None while it is inside a group of long keys."""
         return self._start if self._group is None else None
 
     def take(self, keys_max: int) -> list[Found]:
-        """Visit up to ``keys_max`` further keys, and return the live ones."""
+        """Visit up to ``keys_max`` more keys and return those that are live."""
         if self._group is not None:
             found = self._take_of_group(self._group, keys_max)
         elif self._range_end:
@@ -90,7 +93,7 @@ class KeyScan:
         return found
 
     def skip(self, keys_max: int) -> None:
-        """Count keys without returning them, visiting at most ``keys_max``. Do not call `take` afterwards."""
+        """Count keys without returning them, visiting at most ``keys_max``. `take` must not be called afterward."""
         reading = self._reading
         if not self._range_end or not self._is_plain or self._group is not None:
             self.take(keys_max // SCANNED_KEYS_PER_WORK + 1)
@@ -112,7 +115,7 @@ class KeyScan:
             self._start = following
 
     def _is_past(self) -> bool:
-        """Whether the scan reads a past revision, in which case each key may need its own index lookup."""
+        """Return whether the scan reads a past revision, where each key may require a separate index lookup."""
         revision = self._reading.revision
         return revision is not None and revision < self._reading.view.state.current_revision
 
@@ -145,7 +148,7 @@ class KeyScan:
         return found
 
     def _next_items(self, wanted: int) -> list[Found]:
-        """Return the next index keys with their newest entries."""
+        """Return the next batch of index keys, each with its newest entry."""
         view, start, stop = self._reading.view, self._start, self._stop
         if self._is_descending:
             items = view.index.last_items(start, stop, wanted)
@@ -165,7 +168,7 @@ class KeyScan:
         if left is None:
             self._is_index_done = True
         else:
-            # Truncate the block's start, because `next_index_key` must not point into a group of long keys.
+            # Truncate the block's start key, because `next_index_key` must not point into a group of long keys.
             self._start, self._stop = max(self._start, left[0][:PLAIN_BYTES_MAX]), left[1]
 
     def _pass(self, place: bytes) -> None:
@@ -194,7 +197,7 @@ class KeyScan:
 
 
 def _whole_groups(items: list[Found]) -> list[Found]:
-    """Drop the trailing long keys from a batch of index keys, because their group may be incomplete."""
+    """Drop the trailing group of long keys from a batch of index keys, because it may be incomplete."""
     head, end = items[-1][0][:PLAIN_BYTES_MAX], len(items)
     while end and len(items[end - 1][0]) > PLAIN_BYTES_MAX and items[end - 1][0].startswith(head):
         end -= 1
@@ -215,7 +218,7 @@ def _with_whole_keys(reading: Reading, found: list[Found]) -> list[Found]:
 def _records_of_group(reading: Reading, head: bytes, is_descending: bool) -> Iterator[list[bytes]]:
     """Yield sort records for the live long keys that start with ``head``.
 
-    Each record is the rest of the key, followed by its index entry.
+    Each sort record consists of the part of the key after the prefix, followed by the key's index entry.
     """
     start = head + b"\0"
     while True:

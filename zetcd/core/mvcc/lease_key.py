@@ -9,11 +9,11 @@ from zetcd.common.scalars import LeaseID
 
 _LEASE: Final = struct.Struct(">q")
 
-#: ``pack_lease(lease_id)`` is the key of a lease in the tables LEASE and LEASE_KEYS.
+#: ``pack_lease(lease_id)`` returns a lease's key in the LEASE and LEASE_KEYS tables.
 pack_lease = _LEASE.pack
 
 
 def unpack_lease(key: bytes) -> LeaseID:
-    """Return the lease id of a key."""
+    """Decode a lease id from a table key."""
     lease: int = _LEASE.unpack(key)[0]
     return lease

@@ -1,4 +1,4 @@
-"""Finds the keys that are attached to a lease, however many there are."""
+"""Looks up the keys attached to a lease, in a way that scales to any number of keys."""
 
 from __future__ import annotations
 
@@ -14,16 +14,16 @@ from zetcd.core.mvcc.view import View
 
 #: The smallest possible key.
 _FIRST: Final = b"\0"
-#: If a lease has at most this many keys, all of them are checked.
+#: Leases with at most this many keys are checked in full instead of being sampled.
 _FEW_KEYS: Final = 16
 
 
 def lease_slices(
     view: View, attached: ReadTable, lease: LeaseID, slicer: Slicer
 ) -> Iterator[list[bytes]]:
-    """Yield the keys of a lease in key order, in batches. The caller may detach keys that it has received.
+    """Yield a lease's keys in batches, in key order. The caller may detach keys that were already yielded.
 
-    ``attached`` is the table LEASE_KEYS.
+    ``attached`` is the LEASE_KEYS table.
     """
     packed, start = pack_lease(lease), _FIRST
     while True:
@@ -44,7 +44,7 @@ def lease_slices(
 def first_keys(
     view: View, transaction: ReadTransaction | WriteTransaction, lease: LeaseID
 ) -> list[bytes]:
-    """Return a few keys of a lease; ``view`` belongs to ``transaction``."""
+    """Return the first few keys attached to a lease. ``view`` must be a view of ``transaction``."""
     places = transaction.table(Table.LEASE_KEYS).values_from(pack_lease(lease), _FIRST, _FEW_KEYS)
     return [view.whole_key(place) for place in places]
 
@@ -55,16 +55,17 @@ def deciding_keys(
     lease: LeaseID,
     ranges: Sequence[tuple[bytes, bytes | None]],
 ) -> list[bytes]:
-    """Return a sample of a lease's keys. If the sample lies within ``ranges``, so do all of the lease's keys.
+    """Return a sample of a lease's keys that is sufficient to check whether all of them are within ``ranges``.
 
-    The sample is the lease's first key, and its first key after each range. Any gap between the ranges that contains a
-    key of the lease contains one of these. So the cost depends on the ranges, not on the lease.
+    The sample consists of the lease's first key, plus the first of its keys after each range. If any of the lease's
+    keys falls into a gap between the ranges, one of the sampled keys does too. The cost therefore depends on the number
+    of ranges, not on the number of attached keys.
 
     Args:
         view: A view of ``transaction``.
-        transaction: Where to read.
+        transaction: The transaction to read from.
         lease: The lease's id.
-        ranges: The start and end of each range. An end of None is unbounded.
+        ranges: The start and end of each range. If the end is None, the range has no upper bound.
     """
     attached, packed = transaction.table(Table.LEASE_KEYS), pack_lease(lease)
     places = attached.values_from(packed, _FIRST, _FEW_KEYS + 1)
@@ -79,17 +80,18 @@ def deciding_keys(
 
 
 def _places_at(attached: ReadTable, packed: bytes, bound: bytes) -> list[bytes]:
-    """Return some index keys of a lease, including its first key at or after ``bound``."""
+    """Return a subset of a lease's index keys, guaranteed to include the first key at or after ``bound``."""
     if len(bound) <= PLAIN_BYTES_MAX:
         return attached.values_from(packed, bound, 1)
-    # Long keys with the same prefix are unordered in the index, so include all of them and the next key.
+    # Long keys with the same prefix are not sorted in the index, so include the entire group and the key that follows
+    # it.
     head = bound[:PLAIN_BYTES_MAX]
     group = _rest_of_group(attached, packed, head, Slicer())
     return group + attached.values_from(packed, (group[-1] if group else head) + b"\0", 1)
 
 
 def _rest_of_group(attached: ReadTable, packed: bytes, place: bytes, slicer: Slicer) -> list[bytes]:
-    """Return the index keys of a lease that follow ``place`` in the same group of long keys."""
+    """Return the lease's remaining index keys after ``place`` that belong to the same group of long keys."""
     head = place[:PLAIN_BYTES_MAX]
     group: list[bytes] = []
     while True:

@@ -16,10 +16,10 @@ from zetcd.messages.node import RevisionEvents
 
 
 class ChangesSlice(NamedTuple):
-    """Changes of consecutive revisions."""
+    """The changes made in a sequence of consecutive revisions."""
 
     revisions: tuple[RevisionEvents, ...]
-    #: The revision at which to continue. It exceeds the current revision if nothing is left.
+    #: The revision at which to resume reading. It is greater than the current revision once all changes have been read.
     next_revision: Revision
 
 
@@ -32,18 +32,19 @@ def read_past_changes(
     large_events: int = sys.maxsize,
     large_bytes: int = sys.maxsize,
 ) -> ChangesSlice:
-    """Return the changes from ``start_revision`` on, whole revisions only.
+    """Return a slice of changes starting at ``start_revision``, without splitting any revision.
 
-    A slice ends after the revision in which a limit is reached, so it contains at least one revision if any exists.
-    Revisions whose changes have all been compacted are omitted.
+    When a limit is reached, the revision being read is still completed, so the slice contains at least one revision if
+    any is available. Revisions whose changes have all been compacted are omitted.
 
     Args:
-        view: A fresh view.
-        start_revision: First revision wanted.
-        events_max: Events after which the slice ends.
-        bytes_max: Bytes of keys and values after which the slice ends.
-        large_events: A revision with more events ends the slice, and is returned without any.
-        large_bytes: The same if its first events have more bytes.
+        view: An up-to-date view of the store.
+        start_revision: The first revision to read.
+        events_max: The number of events after which to end the slice.
+        bytes_max: The total size of keys and values after which to end the slice.
+        large_events: A revision with more than this many events is returned with an empty event list, and ends the
+            slice.
+        large_bytes: Like ``large_events``, but applies if a revision reaches this many bytes before its last event.
 
     Raises:
         Compacted: ``start_revision`` is before the compact revision.
@@ -76,7 +77,10 @@ def read_past_changes(
 def read_part(
     view: View, revision: Revision, first: int, *, events_max: int, bytes_max: int
 ) -> tuple[list[Event], int | None]:
-    """Return a revision's changes from sub-revision ``first`` on, and the next sub-revision (None at the end)."""
+    """Return a batch of a revision's changes, starting at sub-revision ``first``.
+
+    Also return the sub-revision at which to resume, or None if no changes remain.
+    """
     events: list[Event] = []
     total = 0
     for _, sub, record in _records(view, revision, first, revision):
@@ -90,15 +94,16 @@ def read_part(
 def _records(
     view: View, main: Revision, sub: int, last: Revision
 ) -> Iterator[tuple[Revision, int, bytes]]:
-    """Yield revision, sub-revision and record of the changes from ``(main, sub)`` up to the revision ``last``.
+    """Yield (revision, sub-revision, record) for each change from ``(main, sub)`` through revision ``last``.
 
-    A gap may come from a misplaced page, but also from a compaction or an etcd import. A search for the missing
-    record distinguishes these cases, because it verifies the rows on both sides.
+    A gap in the sequence can be caused by a misplaced page, but it can also be the normal result of a compaction or an
+    etcd import. Looking up the missing record distinguishes these cases, because the lookup verifies the rows on both
+    sides of the gap.
     """
     for record_key, record in view.rev.scan(pack_key(main, sub), None):
         its_main, its_sub = unpack_key(record_key)
-        # Skip the search for a missing record after a revision with one change. That is the usual case, and searching
-        # would double the work, because the number of changes in a revision is not stored.
+        # Do not check for a missing record after a revision with a single change. The number of changes per revision is
+        # not stored, so checking would double the work in this common case.
         begins_next = its_main == main + 1 and its_sub == 0 and sub == 1
         if not begins_next and (its_main != main or its_sub != sub):
             missing = pack_key(main, sub)

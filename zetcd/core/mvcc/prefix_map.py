@@ -1,6 +1,6 @@
-"""Looks up the items that are registered for the prefixes of a key.
+"""Finds the items whose registered prefix matches a key.
 
-The cost is one lookup per distinct prefix length, however many prefixes there are.
+A search takes one lookup per distinct prefix length, regardless of the number of prefixes.
 """
 
 from __future__ import annotations
@@ -12,7 +12,7 @@ Item = TypeVar("Item")
 
 
 class PrefixMap(Generic[Item]):
-    """A map from prefixes to items, which is rebuilt when the items change.
+    """An immutable map from key prefixes to items. Create a new map when the items change.
 
     >>> items = PrefixMap({b"/a/": 1, b"/a/b/": 2, b"/c/": 3})
     >>> items.over(b"/a/b/1")

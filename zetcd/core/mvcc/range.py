@@ -1,7 +1,8 @@
-"""Answers a `RangeRequest` (etcd's KV.Range), either at once or in steps of bounded work and memory.
+"""Executes a `RangeRequest` (etcd's KV.Range), either all at once or in steps with limited work and memory.
 
-A range finds the live keys in the index, applies the revision filters, sorts, and applies the limit. Only then does it
-read values. Keys beyond the limit are counted by blocks, without visiting them.
+A range read finds the live keys in the index, applies the revision filters, sorts the keys and applies the limit.
+Values are read only after that. Keys beyond the limit are counted from the stored block counts instead of being
+scanned.
 """
 
 from __future__ import annotations
@@ -36,36 +37,36 @@ from zetcd.messages.kv import (
     SortTarget,
 )
 
-#: Maximum number of keys that a `RangeCursor` step visits when it only has to count the remaining keys.
+#: Maximum number of keys that a `RangeCursor` visits per step once it is only counting the remaining keys.
 COUNT_STEP_KEYS_MAX: Final = 10_000
-#: Maximum number of keys visited for the count in the step that returns the last keys. It covers the partial blocks at
-#: both ends of the range.
+#: Maximum number of keys to scan for the total count during the step that returns the final keys. This is enough to
+#: cover the partial blocks at both ends of the range.
 _EDGE_KEYS_MAX: Final = 4 * BLOCK_KEYS
-#: Maximum work that one step spends on finding keys.
+#: Maximum number of work units to spend searching for keys in one step.
 _SEARCH_WORK_MAX: Final = 512
-#: Maximum number of index keys that are read in one batch.
+#: Maximum number of index keys to read per batch.
 _BATCH_KEYS_MAX: Final = 2_048
 
-#: The number of list positions that `ListCounts` caches, which takes at most 1 MiB.
+#: Maximum number of page boundaries cached by `ListCounts`. A full cache uses at most 1 MiB.
 _LISTS_MAX: Final = 1_024
-#: Bytes of one chunk of `execute_range`.
+#: The chunk size used by `execute_range`, in bytes.
 _WHOLE_CHUNK_BYTES: Final = 16 * 1024 * 1024
 
 
 def execute_range(view: View, request: RangeRequest, *, raft_term: Term = 0) -> RangeResponse:
-    """Answer a request that `validation.check_range` accepts, in one step however large it is.
+    """Execute a range request in a single call, regardless of its size.
 
     Args:
         view: The key space to read.
-        request: What to read.
-        raft_term: Term for the header.
+        request: The request to execute. It must have passed `validation.check_range`.
+        raft_term: The term to report in the response header.
 
     Raises:
         Compacted, FutureRev: see `View.resolve_revision`.
     """
     header = ResponseHeader(view.state.current_revision, raft_term)
     if not (request.range_end or request.keys_only or request.count_only or is_filtered(request)):
-        # A single key is by far the most frequent read.
+        # Fast path for single-key reads, which are by far the most common.
         kv = view.get(request.key, view.resolve_revision(request.revision))
         if kv is None:
             return RangeResponse(header, (), False, 0)
@@ -82,33 +83,34 @@ def execute_range(view: View, request: RangeRequest, *, raft_term: Term = 0) -> 
 
 
 def needs_all_keys(request: RangeRequest) -> bool:
-    """Return whether every key of the range is a candidate for the answer, regardless of the limit."""
+    """Return whether every key in the range must be considered for the response, regardless of the limit."""
     is_sorted = request.sort_target is not SortTarget.KEY
     return not request.count_only and (is_sorted or is_filtered(request))
 
 
 @dataclass(frozen=True, slots=True)
 class RangeChunk:
-    """The result of one step: a part of the answer, which may be empty."""
+    """The part of a range response that one step produces. It may be empty."""
 
     kvs: tuple[KeyValue, ...]
-    #: Whether this is the last chunk, so ``count`` and ``more`` are valid.
+    #: Whether this is the last chunk. ``count`` and ``more`` are valid only in the last chunk.
     is_last: bool
-    #: Keys in the whole range; 0 unless ``is_last``.
+    #: Total number of keys in the range. Always 0 unless ``is_last`` is set.
     count: int = 0
-    #: Whether the limit truncated the result; False unless ``is_last``.
+    #: Whether the result was truncated by the limit. Always False unless ``is_last`` is set.
     more: bool = False
-    #: The work that the step did, in the units of `Reading.work`. It can differ between members.
+    #: The amount of work done by the step, in the same units as `Reading.work`. It may differ between members.
     visited: int = 0
 
 
 class ListCounts:
-    """Caches the number of remaining keys for lists that clients read page by page.
+    """Caches the number of remaining keys for paginated range reads.
 
-    As in etcd, each page reports how many keys remain. At an older revision, computing that would visit every block
-    that has changed since (`key_blocks`), for each page. But the next page's count is this page's count minus its
-    keys. So the cache holds the newest `_LISTS_MAX` positions at which a page ended or began; a page may be
-    requested again.
+    As in etcd, each page reports how many keys remain. At an older revision, computing this count would require every
+    page to scan all blocks that have changed since that revision (`key_blocks`). However, the next page's count is
+    simply the current page's count minus the number of keys returned. The cache stores the counts for the latest
+    `_LISTS_MAX` page boundaries. It includes the start of each page as well as the end, because a client may request
+    the same page again.
     """
 
     __slots__ = ("_left",)
@@ -124,16 +126,17 @@ class ListCounts:
                 del self._left[next(iter(self._left))]
 
     def left(self, revision: Revision, key: bytes, range_end: bytes) -> int | None:
-        """Return the number of keys of ``[key, range_end)`` at ``revision``, or None if it is unknown."""
+        """Return the cached number of keys in ``[key, range_end)`` at ``revision``, or None on a cache miss."""
         return self._left.get((revision, key, range_end))
 
 
 class RangeCursor:
-    """Reads a range at one revision, in steps that may each use a different transaction.
+    """Reads a range incrementally at a fixed revision. Each step may use a different transaction.
 
     Invariants:
-        - A step's search exceeds `_SEARCH_WORK_MAX` by at most one batch. The step then reads a chunk or counts.
-        - Between steps the cursor holds one batch of keys, plus `held_bytes` for sorting.
+        - Each step first searches for keys, exceeding `_SEARCH_WORK_MAX` by at most one batch. It then reads a chunk or
+          counts the remaining keys.
+        - Between steps, the cursor retains one batch of keys, plus `held_bytes` of memory for sorting.
     """
 
     def __init__(
@@ -146,16 +149,17 @@ class RangeCursor:
         sort_bytes_max: int = SORT_BYTES_MAX,
         encoded: EncodedKeys | None = None,
     ) -> None:
-        """Start at the beginning of the answer.
+        """Create a cursor positioned before the first result.
 
         Args:
-            request: One that `validation.check_range` accepts.
-            counts: Shared by the lists of one store.
-            recent: Also shared by the lists of one store.
-            is_pinned: If False, the store does not change between steps, and the current revision includes the
-                changes of the open write transaction.
-            sort_bytes_max: A sort that needs more memory takes several passes.
-            encoded: If given, a list of keys and values in key order goes to `encoded_kvs` instead of `RangeChunk.kvs`.
+            request: The request to execute. It must have passed `validation.check_range`.
+            counts: The cache of key counts, shared by all range reads on the store.
+            recent: The cache of recently read keys, shared by all range reads on the store.
+            is_pinned: Whether to pin the revision at the first step. If False, the store must not change between steps,
+                and a read at the current revision sees the changes in the open write transaction.
+            sort_bytes_max: The memory limit for sorting. Larger sorts are done in multiple passes.
+            encoded: An optional cache of encoded keys. If given, results that include values and are in key order are
+                returned in `encoded_kvs` instead of `RangeChunk.kvs`.
         """
         self._request = request
         self._is_pinned = is_pinned
@@ -171,11 +175,11 @@ class RangeCursor:
         is_list = not (self._needs_all or is_descending or request.count_only)
         self._counts = counts if is_list else None
         self._encoded = None if is_sorted or request.keys_only else encoded
-        #: The encoded keys that the last step produced.
+        #: The encoded key-value pairs produced by the latest step.
         self.encoded_kvs: list[bytes] = []
-        #: The total size of their keys and values.
+        #: The total size of the keys and values in ``encoded_kvs``.
         self.encoded_bytes = 0
-        #: The next keys of the response, whose values have not been read yet.
+        #: Keys that have been selected for the response, but whose values have not been read yet.
         self._found: list[Found] = []
         self._returned_count = 0
         self._last_key = b""
@@ -184,19 +188,20 @@ class RangeCursor:
 
     @property
     def held_bytes(self) -> int:
-        """The memory that the cursor's sort holds."""
+        """The amount of memory that the cursor is using for sorting."""
         return self._reading.held_bytes
 
     @property
     def has_next(self) -> bool:
-        """Whether a further key of the answer has been found already."""
+        """Whether the cursor has already found another key to return."""
         return bool(self._found) and not self._is_counting
 
     @property
     def live_count(self) -> int:
         """The number of keys charged to the budget so far. The final number is the same on every member.
 
-        These are the returned keys, or all live keys of a range that is filtered or sorted by another field.
+        Normally, only the returned keys are charged. If the range is filtered, or sorted by a field other than the key,
+        all of its live keys are charged.
         """
         request = self._request
         if not self._needs_all:
@@ -205,15 +210,16 @@ class RangeCursor:
         return min(count, request.limit + 1) if is_cut_before_sorting(request) else count
 
     def next_chunk(self, view: View, *, keys_max: int, bytes_max: int) -> RangeChunk:
-        """Do one step of the read, and return the next chunk of the response.
+        """Advance the read by one step and return the next chunk of the response.
 
         Args:
-            view: A fresh view.
-            keys_max: Keys in the chunk at most.
-            bytes_max: Bytes of keys and values after which the chunk ends; its first key may have more.
+            view: An up-to-date view of the store.
+            keys_max: The maximum number of keys in the chunk.
+            bytes_max: The maximum total size of the keys and values in the chunk. The first key is included even if it
+                exceeds this size.
 
         Raises:
-            Compacted, FutureRev: the revision cannot be read (any more).
+            Compacted, FutureRev: the revision has been compacted or does not exist yet.
         """
         assert keys_max > 0
         reading = self._reading
@@ -232,7 +238,8 @@ class RangeCursor:
         if self._found:
             self._is_counting = self._has_more = is_full
         else:
-            # Without a filter or a sort, stop at the limit, because the total count shows whether more keys exist.
+            # If the range is neither filtered nor sorted, stop reading at the limit. The total count will show whether
+            # there are more keys.
             self._is_counting = self._is_exhausted() or (is_full and not self._needs_all)
         if self._is_counting:
             return self._count_on(kvs, min(_EDGE_KEYS_MAX, COUNT_STEP_KEYS_MAX))
@@ -245,7 +252,7 @@ class RangeCursor:
         return self._scan.is_done if self._sorted is None else self._sorted.is_done
 
     def _search(self, wanted: int) -> None:
-        """Find up to ``wanted`` keys of the answer, within the work limit of one step."""
+        """Search until ``wanted`` matching keys have been found or the step's work limit is reached."""
         batch_keys = wanted - len(self._found)
         while len(self._found) < wanted and not self._is_exhausted():
             if self._sorted is not None:
@@ -260,7 +267,7 @@ class RangeCursor:
             batch_keys = min(2 * batch_keys, _BATCH_KEYS_MAX)
 
     def _take(self, wanted: int, bytes_max: int) -> tuple[KeyValue, ...]:
-        """Read the values of the first found keys, stopping at about ``bytes_max`` bytes."""
+        """Read the values of up to ``wanted`` pending keys, stopping at about ``bytes_max`` bytes."""
         found, reading = self._found[:wanted], self._reading
         keys_only = self._request.keys_only
         kvs: list[KeyValue] = []

@@ -1,10 +1,10 @@
-"""Decides which keys of a range are in its answer, and in which order: revision filters and sorting.
+"""Applies a range request's revision filters and sort order.
 
-The sort works on one short record for each key, never on the key itself:
+Instead of sorting the keys themselves, this module sorts a short record for each key:
 
     sort field │ position in key order (4 bytes) │ revision of the key's record (12 bytes)
 
-As in etcd, ties therefore stay in key order in both sort directions.
+Because each sort record includes the key's position, ties remain in key order in both sort directions, as in etcd.
 """
 
 from __future__ import annotations
@@ -21,15 +21,17 @@ from zetcd.core.mvcc.sorter import Sorter, inverted, terminated
 from zetcd.core.mvcc.view import Found
 from zetcd.messages.kv import KeyValue, RangeRequest, SortOrder, SortTarget
 
-#: Number of values read at once. They take 12 MiB if each is at the request size limit.
+#: Number of values to read at a time. This amounts to 12 MiB if every value is at the request size limit.
 PORTION_KEYS: Final = 8
-#: Number of keys in the first batch of a pass. It is small, because most sorted ranges are short lock queues.
+#: Number of keys in the first batch of a sort pass. It is small because most sorted ranges are short queues of lock
+#: waiters.
 _BATCH_KEYS_FIRST: Final = 64
-#: Maximum number of keys in a later batch.
+#: Maximum number of keys in each batch after the first.
 _BATCH_KEYS_MAX: Final = 1_024
 
 _POSITION: Final = struct.Struct(">I")
-#: How an index entry begins: the complements of its main revision and its sub-revision.
+#: Layout of the first two fields of an index entry, which are the bitwise complements of the main revision and the
+#: sub-revision.
 _CHANGE: Final = struct.Struct(">QI")
 _CHANGE_BYTES: Final = _CHANGE.size
 #: The offset of each 8-byte sort field in an index entry.
@@ -47,9 +49,9 @@ def is_filtered(request: RangeRequest) -> bool:
 
 
 def is_cut_before_sorting(request: RangeRequest) -> bool:
-    """Return whether the limit is applied in key order before the sort, rather than after it.
+    """Return whether the limit is applied before sorting, while the results are still in key order.
 
-    etcd does this if a request has a sort target but no sort order. It sorts only the first ``limit + 1`` keys.
+    If a request has a sort target but no sort order, etcd sorts only the first ``limit + 1`` keys.
     """
     return request.limit > 0 and request.sort_order is SortOrder.NONE and not is_filtered(request)
 
@@ -82,7 +84,7 @@ def read_changes(reading: Reading, found: list[Found]) -> list[KeyValue]:
 
 
 def portion_keys(read_bytes: int, read_count: int, bytes_max: int) -> int:
-    """Return how many values to read next. Fewer are read after large values, to avoid wasted reads."""
+    """Return how many values to read next, using smaller batches after large values to avoid wasted reads."""
     if not read_count:
         return 2
     fitting = (bytes_max - read_bytes) * read_count // max(read_bytes, 1)
@@ -95,18 +97,18 @@ class SortedKeys:
     def __init__(self, reading: Reading, request: RangeRequest) -> None:
         self._reading = reading
         self._request = request
-        #: The scan of the latest pass.
+        #: The key scan used by the latest sort pass.
         self.scan = KeyScan(reading, request.key, request.range_end)
         limit = request.limit + 1 if request.limit > 0 else 0
         self._sorter = Sorter(self._records, reading, reading.sort_bytes_max, limit)
 
     @property
     def is_done(self) -> bool:
-        """Whether nothing is left."""
+        """Whether all sorted keys have been returned."""
         return self._sorter.is_done
 
     def take(self, keys_max: int) -> list[Found]:
-        """Do one step of the sort, and return the next entries for `read_changes`. Their keys are left empty."""
+        """Advance the sort by one step and return the next entries for `read_changes`. Their keys are left empty."""
         return [(b"", record[-_CHANGE_BYTES:]) for record in self._sorter.take(keys_max)]
 
     def _records(self) -> Iterator[list[bytes]]:

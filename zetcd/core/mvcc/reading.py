@@ -1,4 +1,4 @@
-"""The state that the steps of one read share: its view, its work and its memory."""
+"""Defines the state shared by the steps of a read: the current view, work done and memory usage."""
 
 from __future__ import annotations
 
@@ -7,26 +7,26 @@ from typing import Final
 from zetcd.common.scalars import Revision
 from zetcd.core.mvcc.view import View
 
-#: Bytes per unit of work. One unit is the cost of reading a key with its value, about 2 µs.
+#: Number of bytes that count as one unit of work. A unit is the cost of reading one key-value pair, about 2 µs.
 BYTES_PER_WORK: Final = 1_024
-#: Number of index keys that can be scanned for one unit of work.
+#: Number of index keys that can be scanned per unit of work.
 SCANNED_KEYS_PER_WORK: Final = 4
-#: The default memory limit of one sort.
+#: The default memory limit for a sort.
 SORT_BYTES_MAX: Final = 256 * 1024 * 1024
 
 
 class Reading:
-    """A read that takes several steps, each of which may use a different transaction."""
+    """The state of a multi-step read. Each step may use a different transaction."""
 
     __slots__ = ("held_bytes", "revision", "sort_bytes_max", "view", "work")
 
     def __init__(self, sort_bytes_max: int = SORT_BYTES_MAX) -> None:
-        """Start without a view. The caller sets one before each step."""
+        """Initialize the read. The caller must set ``view`` before each step."""
         self.view: View
-        #: The revision to read, or None for the newest state, including changes of an open write transaction.
+        #: The revision to read, or None to read the latest state, including any changes in an open write transaction.
         self.revision: Revision | None = None
-        #: Work done in this step.
+        #: Units of work done in the current step.
         self.work = 0
-        #: Memory that the read's sorts hold between steps.
+        #: The amount of memory retained between steps for sorting.
         self.held_bytes = 0
         self.sort_bytes_max = sort_bytes_max

@@ -1,7 +1,7 @@
-"""Caches the keys that range requests have read, because most of them repeat a recent request.
+"""Caches the key-value pairs read by range requests, since most range requests repeat a recent one.
 
-An index entry permanently identifies one change, so cached keys never go stale, and only their index entries must
-be read. One cache serves all readers of a store.
+An index entry always refers to the same change, so cached data never becomes stale, and a cache hit only requires
+reading the index. All readers of a store share one cache.
 """
 
 from __future__ import annotations
@@ -10,16 +10,16 @@ from typing import Final
 
 from zetcd.messages.kv import KeyValue
 
-#: Size at which the cache is cleared.
+#: The cache is cleared when it reaches this size.
 _BYTES_MAX: Final = 8 * 1024 * 1024
-#: Memory overhead of a cached key, in addition to its key and value.
+#: Memory overhead of each cache entry, excluding the key and value.
 _KEY_COST_BYTES: Final = 250
-#: Size limit of a cached value. Reading a larger value costs little more than copying it.
+#: Maximum size of a cached value. Reading a larger value costs little more than copying it.
 _VALUE_BYTES_MAX: Final = 4 * 1024
 
 
 class RecentKeys:
-    """Keys with their values, by index entry."""
+    """A cache that maps index entries to key-value pairs."""
 
     __slots__ = ("_bytes", "_kvs")
 
@@ -28,12 +28,12 @@ class RecentKeys:
         self._bytes = 0
 
     def known(self, entries: list[bytes]) -> list[KeyValue | None]:
-        """Return the cached key for each index entry, or None where there is none."""
+        """Return the cached key-value pair for each index entry, with None for each cache miss."""
         get = self._kvs.get
         return [get(entry) for entry in entries]
 
     def note(self, entry: bytes, kv: KeyValue) -> None:
-        """Cache the key that belongs to ``entry``."""
+        """Cache the key-value pair for an index entry."""
         if len(kv.value) > _VALUE_BYTES_MAX:
             return
         if self._bytes > _BYTES_MAX:

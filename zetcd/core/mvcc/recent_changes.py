@@ -1,9 +1,9 @@
-"""Remembers the writer's latest changes to the index and the lease keys, in order to detect stale pages.
+"""Detects stale pages by tracking the writer's recent changes to the INDEX and LEASE_KEYS tables.
 
-Those tables have no checksums, and an older copy of a page looks intact although it lacks the latest changes. A writer
-that used such a page would execute the log differently from the other members.
+The INDEX and LEASE_KEYS tables have no checksums, and an old copy of a page appears intact even though it is missing
+the latest changes. A member that used such a page while applying the log would diverge from the other members.
 
-Invariant: this cache only detects damage, and never answers a read. Evicting from it therefore changes no result.
+Invariant: this cache is used only to detect damage, never to serve reads, so eviction cannot affect any result.
 """
 
 from __future__ import annotations
@@ -16,33 +16,33 @@ from zetcd.common.scalars import LeaseID
 from zetcd.core.mvcc.backend import ReadTable
 from zetcd.core.mvcc.revision import ENTRY_FLAGS, TOMBSTONE
 
-#: Maximum number of keys to remember, and likewise of leases. When it is exceeded, the older half is dropped. Typical
-#: keys take less than a megabyte in total.
+#: Maximum number of keys to track. The same limit applies separately to leases. When it is exceeded, the older half is
+#: evicted. With typical keys, the cache uses less than a megabyte.
 REMEMBERED_MAX: Final = 2_048
 
 
 class RecentChanges:
-    """A writer's recent changes across transactions. This object is invalid after a transaction is aborted."""
+    """Tracks a writer's recent changes across transactions. It becomes invalid if a transaction is aborted."""
 
     __slots__ = ("_attached", "_entries", "_sorted", "verifies_others")
 
     def __init__(self) -> None:
-        #: The newest entry by index key.
+        #: Maps each index key to its newest entry.
         self._entries: dict[bytes, bytes] = {}
-        #: The keys of `_entries` in order; None until a range needs them.
+        #: The keys of `_entries` in sorted order, or None until they are needed for a range check.
         self._sorted: list[bytes] | None = None
-        #: A lower bound on the number of keys of each lease; never 0.
+        #: A lower bound on the number of keys attached to each lease. Counts of 0 are not stored.
         self._attached: dict[LeaseID, int] = {}
         #: Whether index entries that are not cached here must be verified against their records. This is needed for a
         #: store on disk, where a flipped bit could otherwise be copied into a new record with a valid checksum.
         self.verifies_others = False
 
     def remembers(self, place: bytes) -> bool:
-        """Return whether `check_entry` knows the newest entry of an index key."""
+        """Return whether an index key's newest entry is cached, so that `check_entry` can verify it."""
         return place in self._entries
 
     def wrote(self, place: bytes, entry: bytes) -> None:
-        """Remember the newest entry of an index key."""
+        """Record the entry that was just written for an index key."""
         if self._entries.pop(place, None) is None and self._sorted is not None:
             insort(self._sorted, place)
         self._entries[place] = entry
@@ -51,7 +51,7 @@ class RecentChanges:
             self._sorted = None
 
     def attached(self, lease: LeaseID, keys: int) -> None:
-        """Remember that a lease has gained keys, or lost them if the number is negative."""
+        """Adjust a lease's attached key count by ``keys``, which is negative if keys were detached."""
         count = self._attached.pop(lease, 0) + keys
         if count > 0:
             self._attached[lease] = count
@@ -66,14 +66,14 @@ class RecentChanges:
         written = self._entries.get(place)
         if written is None or written == entry:
             return
-        # A missing tombstone is not damage, because a compaction may have removed it.
+        # A missing tombstone does not indicate damage, because compaction may have removed it.
         if entry is not None or not written[ENTRY_FLAGS] & TOMBSTONE:
-            raise index.damaged("the index lacks a change that was written to it")
+            raise index.damaged("a recently written change is missing from the index")
 
     def check_range(
         self, index: ReadTable, start: bytes, stop: bytes | None, items: list[tuple[bytes, bytes]]
     ) -> None:
-        """Run `check_entry` for each remembered key in ``[start, stop)``, given the ``items`` read from the index."""
+        """Check each cached key in ``[start, stop)`` against the ``items`` read from the index (see `check_entry`)."""
         places = self._sorted
         if places is None:
             places = self._sorted = sorted(self._entries)
@@ -85,6 +85,8 @@ class RecentChanges:
                 self.check_entry(index, place, found.get(place))
 
     def check_lease(self, lease_keys: ReadTable, lease: LeaseID, keys: int) -> None:
-        """Raise `ReadTable.damaged` if the table returned fewer keys for a lease than are known to be attached."""
+        """Raise `ReadTable.damaged` if the table lists fewer keys for a lease than are known to be attached to it."""
         if self._attached.get(lease, 0) > keys:
-            raise lease_keys.damaged("a lease lacks a key that was attached to it")
+            raise lease_keys.damaged(
+                "a key that was attached to a lease is missing from the lease's key list"
+            )

@@ -1,7 +1,7 @@
-"""Collects the keys of responses that are built in a write transaction, in bounded memory.
+"""Collects the key-value pairs for responses built during a write transaction, using limited memory.
 
-A request with a budget is refused before it changes anything if its response would be too large. A request without a
-budget must be executed at any cost, so its response is dropped if it exceeds the size limit.
+If a request has a budget and its response would be too large, it is rejected before it modifies the store. A request
+without a budget must always be executed, so an oversized response is dropped instead.
 """
 
 from __future__ import annotations
@@ -22,10 +22,10 @@ from zetcd.core.mvcc.view import View
 from zetcd.messages.codec import encode
 from zetcd.messages.kv import KeyValue, RangeRequest, RangeResponse, ResponseHeader
 
-#: A response with more keys than this holds them in encoded form, which takes a third of the memory.
+#: If a response has more keys than this, they are kept in encoded form, which uses a third as much memory.
 _DECODED_KEYS_MAX: Final = 4_096
 _CHUNK_BYTES: Final = 4 * 1024 * 1024
-#: MessagePack's header of an array with a length of 32 bits.
+#: The MessagePack header for an array with a 32-bit length.
 _ARRAY_HEADER: Final = struct.Struct(">BI")
 _ARRAY_32: Final = 0xDD
 
@@ -37,11 +37,11 @@ class ResponseRoom:
 
     def __init__(self, size: int = sys.maxsize) -> None:
         self.left = size
-        #: Whether the response to the current request lacks keys, and must not be sent.
+        #: Whether the current response has exceeded the size limit. If so, it is incomplete and must not be sent.
         self.is_exceeded = False
 
     def take(self, size: int) -> bool:
-        """Reserve space, and return whether the current request's response still fits."""
+        """Reserve space for response data, and return whether the current response is still within the limit."""
         self.is_exceeded = self.is_exceeded or size > self.left
         if not self.is_exceeded:
             self.left -= size
@@ -49,19 +49,20 @@ class ResponseRoom:
 
 
 class KeyList:
-    """The keys of one response."""
+    """Accumulates the key-value pairs for one response."""
 
     __slots__ = ("_count", "_encoded", "_kvs", "_room")
 
     def __init__(self, room: ResponseRoom) -> None:
         self._room = room
         self._kvs: list[KeyValue] = []
-        #: The keys that are already encoded, after a placeholder for the array header. They precede ``_kvs``.
+        #: A placeholder for the array header, followed by the pairs encoded so far. In the response, these precede the
+        #: pairs in ``_kvs``.
         self._encoded = bytearray(_ARRAY_HEADER.size)
         self._count = 0
 
     def add(self, kvs: tuple[KeyValue, ...]) -> bool:
-        """Append keys. If they exceed the size limit, discard all keys and return False."""
+        """Append key-value pairs. If the size limit is exceeded, discard the entire list and return False."""
         if not self._room.take(response_bytes(kvs)):
             self._kvs, self._encoded, self._count = [], bytearray(_ARRAY_HEADER.size), 0
             return False
@@ -71,7 +72,7 @@ class KeyList:
         return True
 
     def finished(self) -> object:
-        """Return the keys as a tuple, or in encoded form if there are many."""
+        """Return the collected key-value pairs as a tuple, or in encoded form if the list is large."""
         if not self._count:
             return tuple(self._kvs)
         self._encode()
@@ -85,7 +86,7 @@ class KeyList:
 
 
 def range_chunks(view: View, request: RangeRequest, slicer: Slicer) -> Iterator[RangeChunk]:
-    """Yield the result of a range request in chunks. It includes the current request's earlier writes."""
+    """Yield the result of a range read in chunks, including writes made earlier in the same request."""
     if not request.range_end:
         whole = execute_range(view, request)
         slicer.worked(1 + response_bytes(whole.kvs) // BYTES_PER_KEY)
@@ -104,7 +105,10 @@ def range_chunks(view: View, request: RangeRequest, slicer: Slicer) -> Iterator[
 def range_response(
     view: View, request: RangeRequest, header: ResponseHeader, slicer: Slicer, room: ResponseRoom
 ) -> RangeResponse:
-    """Return the same response as `execute_range`. Its keys may already be encoded, so use it only for encoding."""
+    """Build the same response as `execute_range`, but for serialization only.
+
+    The keys in the response may already be encoded.
+    """
     if not room.is_exceeded:
         keys = KeyList(room)
         for chunk in range_chunks(view, request, slicer):

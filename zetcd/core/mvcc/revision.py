@@ -1,9 +1,8 @@
-"""Encodes the two identifiers of a change: the key of its record, and its index entry.
+"""Encodes and decodes record keys and index entries, both of which identify a change to a key.
 
-A change is named by its main revision (one per transaction) and its sub-revision (counted from 0
-within it). Records are sorted by revision, so that history is read forwards; index entries are
-sorted newest first, so that the first value of a key is its latest state. For that an entry stores
-the complement of the revision.
+A change is identified by its main revision, which is assigned per transaction, and its sub-revision, which starts at 0
+in each transaction. Records are sorted by revision so that history can be read in order. Index entries store the
+bitwise complement of the revision, so they sort newest first and a key's first entry is its latest state.
 """
 
 from __future__ import annotations
@@ -13,14 +12,14 @@ from typing import Final, NamedTuple
 
 from zetcd.common.scalars import Revision
 
-#: The greatest main revision. Index entries store ``MAIN_MAX - main``, so that the newest sorts first.
+#: The maximum main revision. Index entries store ``MAIN_MAX - main`` so that the newest entry sorts first.
 MAIN_MAX: Final = 2**64 - 1
-#: The greatest sub-revision. Index entries store ``SUB_MAX - sub``.
+#: The maximum sub-revision. Index entries store ``SUB_MAX - sub``.
 SUB_MAX: Final = 2**32 - 1
 
-#: The flag of a change that deleted its key.
+#: Flag indicating that the change deleted the key.
 TOMBSTONE: Final = 1
-#: The flag of a change whose record has a lease.
+#: Flag indicating that the key is attached to a lease.
 HAS_LEASE: Final = 2
 
 _KEY: Final = struct.Struct(">QQ")
@@ -28,21 +27,22 @@ _KEY: Final = struct.Struct(">QQ")
 _ENTRY: Final = struct.Struct(">QIQQB")
 #: Size in bytes of an index entry.
 ENTRY_BYTES: Final = _ENTRY.size
-#: Position of the flags in an index entry.
+#: Offset of the flags byte within an index entry.
 ENTRY_FLAGS: Final = ENTRY_BYTES - 1
 
-#: ``pack_key(main, sub)`` is the key of a record.
+#: ``pack_key(main, sub)`` encodes a record key.
 pack_key = _KEY.pack
-#: ``unpack_key(key)`` is ``(main, sub)``.
+#: ``unpack_key(key)`` decodes a record key into ``(main, sub)``.
 unpack_key = _KEY.unpack
-#: ``pack_entry(MAIN_MAX - main, SUB_MAX - sub, create_revision, version, flags)``; see `entry_of`.
+#: ``pack_entry(MAIN_MAX - main, SUB_MAX - sub, create_revision, version, flags)`` encodes an index entry. See
+#: `entry_of`.
 pack_entry = _ENTRY.pack
 #: Inverse of `pack_entry`.
 unpack_entry = _ENTRY.unpack
 
 
 class Entry(NamedTuple):
-    """A decoded index entry, which describes a key at one revision without its record."""
+    """A decoded index entry, which provides a key's metadata at one revision without a record lookup."""
 
     main: Revision
     sub: int
@@ -54,23 +54,23 @@ class Entry(NamedTuple):
 def entry_of(
     main: Revision, sub: int, create_revision: Revision, version: int, flags: int
 ) -> bytes:
-    """Return the bytes of an index entry."""
+    """Encode an index entry."""
     return pack_entry(MAIN_MAX - main, SUB_MAX - sub, create_revision, version, flags)
 
 
 def decode_entry(entry: bytes) -> Entry:
-    """Return an index entry, decoded."""
+    """Decode an index entry."""
     main, sub, create_revision, version, flags = unpack_entry(entry)
     return Entry(MAIN_MAX - main, SUB_MAX - sub, create_revision, version, flags)
 
 
 def entry_bound(revision: Revision) -> bytes:
-    """Return the value to seek to for the newest entry with main <= ``revision``."""
+    """Return the seek target for finding a key's newest index entry at or before ``revision``."""
     return pack_entry(MAIN_MAX - revision, 0, 0, 0, 0)
 
 
 def older_bound(main: Revision, sub: int) -> bytes:
-    """Return the value to seek to for the newest entry before ``(main, sub)``."""
+    """Return the seek target for finding a key's newest index entry before ``(main, sub)``."""
     if sub > 0:
         return pack_entry(MAIN_MAX - main, SUB_MAX - sub + 1, 0, 0, 0)
     return pack_entry(MAIN_MAX - main + 1, 0, 0, 0, 0)

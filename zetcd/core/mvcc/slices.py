@@ -1,8 +1,8 @@
-"""Cuts work on any number of keys into slices, within one transaction.
+"""Splits operations on large numbers of keys into slices within a single transaction.
 
-A large deletion must be atomic, so it cannot be spread over several transactions. Instead every loop over keys counts
-its work in a `Slicer`, which calls its owner back after each slice. The owner handles urgent requests and returns. The
-timing of these pauses never affects a result.
+A large deletion must be atomic, so it cannot be split across transactions. Instead, every loop over keys reports its
+work to a `Slicer`, which invokes a callback after each slice so that its owner can handle urgent requests. The timing
+of these pauses never affects the result.
 """
 
 from __future__ import annotations
@@ -18,34 +18,37 @@ from zetcd.core.mvcc.reading import Reading
 from zetcd.core.mvcc.view import Found, View
 from zetcd.messages.kv import KeyValue
 
-#: Amount of work between two pauses, measured in keys. It takes some tens of milliseconds.
+#: Amount of work to do between pauses, measured in keys. A slice takes a few tens of milliseconds.
 SLICE_KEYS: Final = 8_192
-#: Reading this many bytes is as much work as one key.
+#: Reading this many bytes counts as the same amount of work as processing one key.
 BYTES_PER_KEY: Final = 16 * 1024
-#: Number of index keys read at once. It starts small, because most ranges are short.
+#: Number of index keys to read per batch. The batch size starts small because most ranges are short.
 _FIRST_KEYS: Final = 16
 STEP_KEYS_MAX: Final = 1_024
-#: Number of values read at once. They take 48 MiB if each is at the request size limit.
+#: Number of values to read at a time. This amounts to 48 MiB if every value is at the request size limit.
 _PORTION_KEYS: Final = 32
 
 
 class Slicer:
-    """Counts work, and pauses after each slice of it."""
+    """Tracks the work done by a long operation and pauses the operation at regular intervals."""
 
     __slots__ = ("_left", "_pause", "_slice_keys", "pauses")
 
     def __init__(
         self, pause: Callable[[], None] | None = None, slice_keys: int = SLICE_KEYS
     ) -> None:
-        """Call ``pause`` after each slice. It must not change the store; an exception ends the work."""
+        """Create a slicer that calls ``pause`` after each slice.
+
+        The callback must not modify the store. If it raises an exception, the operation is aborted.
+        """
         self._pause = pause
         self._slice_keys = slice_keys
         self._left = slice_keys
-        #: Number of slices that have ended.
+        #: Number of slices completed so far.
         self.pauses = 0
 
     def worked(self, keys: int) -> None:
-        """Record work on this many keys, and pause if that completes a slice."""
+        """Record that ``keys`` keys were processed, and pause if the current slice is complete."""
         self._left -= keys
         if self._left <= 0:
             self._left = self._slice_keys
@@ -57,7 +60,7 @@ class Slicer:
 def live_slices(
     view: View, key: bytes, range_end: bytes, slicer: Slicer, revision: Revision | None = None
 ) -> Iterator[list[Found]]:
-    """Yield the keys of `View.live` in batches. The caller may delete keys that it has received."""
+    """Like `View.live`, but yield the keys in batches. The caller may delete keys that were already yielded."""
     if not range_end:
         entry = view.entry(key, revision)
         slicer.worked(1)
@@ -83,7 +86,7 @@ def live_slices(
 def count_live(
     view: View, key: bytes, range_end: bytes, slicer: Slicer, revision: Revision | None = None
 ) -> int:
-    """Count live keys as `View.count` does, but in slices."""
+    """Count live keys like `View.count`, but pause between slices."""
     total = 0
     if not range_end or not has_plain_bounds(key, range_end):
         for found in live_slices(view, key, range_end, slicer, revision):
@@ -101,7 +104,7 @@ def count_live(
 def value_portions(
     view: View, found: list[Found], slicer: Slicer
 ) -> Iterator[tuple[KeyValue, ...]]:
-    """Yield the found keys with their values in small batches, because values may be large."""
+    """Yield the key-value pairs for ``found``, using small batches because the values may be large."""
     for low in range(0, len(found), _PORTION_KEYS):
         kvs = view.kvs(found[low : low + _PORTION_KEYS])
         slicer.worked(len(kvs) + response_bytes(kvs) // BYTES_PER_KEY)

@@ -1,8 +1,8 @@
-"""Sorts any number of byte strings in short steps and bounded memory.
+"""Sorts any number of byte strings incrementally, using a limited amount of memory.
 
-Records are sorted in runs of a few thousand, kept packed in pages, and merged as they are taken. If they do not fit
-into memory, the greatest quarter is dropped, as often as needed. A further pass over the source then collects the
-dropped records. If the limit is small, only that many records are kept.
+Records are sorted in runs of a few thousand and packed into pages. The runs are merged as the caller consumes the
+output. Whenever the memory limit is exceeded, the last quarter of the records in sort order is dropped, to be collected
+again by another pass over the source. If the caller requests only a few records, only that many are retained.
 """
 
 from __future__ import annotations
@@ -19,29 +19,30 @@ from zetcd.core.mvcc.reading import BYTES_PER_WORK, Reading
 
 #: Maximum number of records in a run. Sorting one run takes about a millisecond.
 RUN_RECORDS: Final = 4_096
-#: Maximum size of a run.
+#: Maximum size of a sorted run, in bytes.
 _RUN_BYTES: Final = 1024 * 1024
-#: Bytes of a page; merging unpacks one page of each run.
+#: Page size in bytes. During the merge, one page per run is unpacked at a time.
 _PAGE_BYTES: Final = 4_096
 #: Python's memory overhead for a page.
 _PAGE_COST_BYTES: Final = 160
 #: Python's memory overhead for an unpacked record.
 _RECORD_COST_BYTES: Final = 48
-#: Number of pages that are sampled to choose which records to drop when memory is full.
+#: Number of pages to sample when choosing which records to drop at the memory limit.
 _SAMPLE_PAGES: Final = 1_024
 
 _INVERTED: Final = bytes(range(255, -1, -1))
 _pack: Final = msgspec.msgpack.Encoder().encode
 _unpack: Final = msgspec.msgpack.Decoder(list[bytes]).decode
 
-#: A page: its first record, and the remaining records in packed form.
+#: A page of records, stored as the first record plus the remaining records in packed form.
 _Page: TypeAlias = tuple[bytes, bytes]
-#: A function that starts a pass. Each pass yields the same distinct records, in small batches.
+#: A function that starts a new pass over the input. Every pass must yield the same records, in small batches and
+#: without duplicates.
 Source: TypeAlias = Callable[[], Iterator[list[bytes]]]
 
 
 def inverted(field: bytes) -> bytes:
-    """Invert the sort order of a field, which must have a fixed size or be `terminated`."""
+    """Encode a field so that it sorts in reverse order. The field must be fixed-size or `terminated`."""
     return field.translate(_INVERTED)
 
 
@@ -51,18 +52,22 @@ def terminated(text: bytes) -> bytes:
 
 
 def unterminated(field: bytes) -> bytes:
-    """Return the text of a `terminated` field."""
+    """Decode a field that was encoded by `terminated`."""
     return field[:-2].replace(b"\0\1", b"\0")
 
 
 class Sorter:
-    """The records of a source in ascending order.
+    """Reads records from a source and returns them in ascending order.
 
-    Invariant: a pass holds every record that it has seen above ``_floor`` and up to ``_ceiling``.
+    Invariant: each pass retains every record it has seen that is greater than ``_floor`` and no greater than
+    ``_ceiling``.
     """
 
     def __init__(self, source: Source, reading: Reading, bytes_max: int, limit: int = 0) -> None:
-        """Use at most ``bytes_max`` of memory, plus one run. Return the first ``limit`` records, or all if it is 0."""
+        """Create a sorter that returns the first ``limit`` records, or all records if ``limit`` is 0.
+
+        Memory usage is limited to ``bytes_max`` plus the size of one run.
+        """
         self._source = source
         self._reading = reading
         self._bytes_max = bytes_max
@@ -81,7 +86,7 @@ class Sorter:
         self.is_done = False
 
     def take(self, records_max: int) -> list[bytes]:
-        """Do one step and return the next records. The result is empty while they are still being collected."""
+        """Advance the sort and return the next records, or an empty list if the input is still being read."""
         records: list[bytes] = []
         if self._merged is None:
             batch = next(self._batches, None)

@@ -1,6 +1,6 @@
-"""Finds the items whose index ranges contain a key.
+"""Maps ranges of index keys to items, and finds the items whose range contains a given key.
 
-The cost is one binary search, however many items there are.
+A lookup takes a single binary search, regardless of the number of items.
 """
 
 from __future__ import annotations
@@ -13,20 +13,20 @@ from zetcd.core.mvcc.index_key import TO_END, scan_bounds
 
 Item = TypeVar("Item")
 
-#: A half-open range of index keys. An end of None means that the range is unbounded.
+#: A half-open range of index keys. If the end is None, the range has no upper bound.
 Span: TypeAlias = tuple[bytes, bytes | None]
 
 
 def prefix_span(prefix: bytes) -> Span:
-    """Return the span of the keys under a prefix, which must be short enough to be an index key."""
+    """Return the span that covers all keys with a prefix. The prefix must be short enough to be an index key."""
     head = prefix.rstrip(b"\xff")
     return prefix, head[:-1] + bytes([head[-1] + 1]) if head else None
 
 
 def spans_of(ranges: Iterable[tuple[bytes, bytes | None]]) -> list[Span]:
-    """Convert ascending key ranges to spans that do not overlap.
+    """Convert sorted key ranges to non-overlapping spans.
 
-    A bound that is a long key includes its whole group: see `scan_bounds`.
+    If a range starts or ends at a long key, the span includes all long keys with the same prefix. See `scan_bounds`.
     """
     spans: list[Span] = []
     for key, end in ranges:
@@ -39,7 +39,7 @@ def spans_of(ranges: Iterable[tuple[bytes, bytes | None]]) -> list[Span]:
 
 
 class SpanMap(Generic[Item]):
-    """A map from spans to items, which is rebuilt when the items change.
+    """An immutable map from spans to items. Create a new map when the items change.
 
     >>> items = SpanMap([((b"a", b"c"), 1), ((b"b", None), 2)])
     >>> items.over(b"b1")
@@ -53,7 +53,7 @@ class SpanMap(Generic[Item]):
         for (start, stop), _ in items:
             bounds.update((start, stop or b""))
         self._bounds = sorted(bounds)
-        #: For each interval between consecutive bounds, the items whose spans cover it.
+        #: For each interval between two consecutive span boundaries, the items whose spans cover that interval.
         self._items: list[list[Item]] = [[] for _ in self._bounds]
         for (start, stop), item in items:
             last = len(bounds) if stop is None else bisect_left(self._bounds, stop)
@@ -61,5 +61,5 @@ class SpanMap(Generic[Item]):
                 self._items[position].append(item)
 
     def over(self, place: bytes) -> list[Item]:
-        """Return the items whose span holds an index key, in the order in which they were given."""
+        """Return the items whose span contains the given index key, in their original order."""
         return self._items[bisect_right(self._bounds, place) - 1]

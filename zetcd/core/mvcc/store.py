@@ -1,9 +1,9 @@
-"""Writes puts and deletes to the store, one main revision at a time.
+"""Applies puts and deletes to the store, one main revision at a time.
 
-`StoreWriter` lives as long as one write transaction of the backend and executes many requests in it. The changes of one
-request form a *group*, which `end` closes. All changes of a group share one main revision; a group without changes
-takes none. A writer never validates. Its callers reject a request before the first change, so that a failed request
-leaves nothing behind.
+A `StoreWriter` is tied to one backend write transaction and executes many requests within it. The changes made by a
+request form a *group*, which is closed by calling `end`. All changes in a group share a main revision, and an empty
+group does not consume a revision. The writer performs no validation. Callers must reject an invalid request before
+making any changes, so that a failed request has no effect.
 """
 
 from __future__ import annotations
@@ -37,19 +37,20 @@ from zetcd.core.mvcc.view import Found, View
 from zetcd.messages.kv import DeleteRangeRequest, Event, EventType, KeyValue, PutRequest
 from zetcd.messages.node import RevisionEvents
 
-#: Limit on the deletions that one transaction lists as events. The watch actor reads the rest from the store.
+#: Maximum number of delete events that a transaction collects in memory. The watch actor reads any others from the
+#: store.
 LISTED_EVENTS_MAX: Final = 10_000
-#: Each multiple of this size in deleted keys or retained values counts as one more event towards that limit.
+#: Number of bytes of deleted keys or reused values that count as one extra event toward `LISTED_EVENTS_MAX`.
 _LISTED_BYTES_PER_EVENT: Final = 1_024
 
 
 class StoreWriter:
-    """Executes changes in one write transaction.
+    """Applies changes to the store within a single write transaction.
 
     Invariants:
-        - ``state.current_revision`` is the main revision of the last group that changed something.
-        - The sub-revision of a change is the number of changes before it in its group: ``events`` and
-          ``unlisted`` together.
+        - ``state.current_revision`` is the main revision of the last completed request that modified the store.
+        - A change's sub-revision is the number of earlier changes in the same request, counting both ``events`` and
+          ``unlisted``.
     """
 
     __slots__ = (
@@ -78,32 +79,32 @@ class StoreWriter:
         slicer: Slicer | None = None,
         recent: RecentChanges | None = None,
     ) -> None:
-        """Write to the tables of ``transaction``; ``state``, ``counts`` and ``recent`` are changed in place.
+        """Create a writer for ``transaction`` that updates ``state``, ``counts`` and ``recent`` in place.
 
-        Keys are counted only if ``counts`` is given.
+        Key counts are maintained only if ``counts`` is given.
         """
         self._counts = counts or KeyCounts()
         self._recent = recent or RecentChanges()
         self._transaction = transaction
         self.state = state
-        #: A view that sees every change as soon as it is made.
+        #: A view of the store that immediately reflects this writer's changes.
         self.view = View(transaction, state, self._counts, self._recent)
         self._index = cast(WriteTable, self.view.index)
         self._append_record = cast(WriteTable, self.view.rev).append
         #: The current request's changes, in sub-revision order.
         self.events: list[Event] = []
-        #: Leases that have lost a key during the current request. They may still have other keys.
+        #: Leases from which the current request has detached a key. They may still have other keys attached.
         self.detached: dict[LeaseID, None] = {}
-        #: Number of the current request's changes that were left out of ``events`` to save memory.
+        #: Number of changes in the current request that were omitted from ``events`` to save memory.
         self.unlisted = 0
         self._listable = LISTED_EVENTS_MAX
         #: Number of keys that this writer has deleted.
         self.deletes = 0
-        #: Counts all work whose amount depends on the store's content.
+        #: Tracks all work that scales with the contents of the store.
         self.slicer = slicer or Slicer()
-        #: The space that is left for keys in responses.
+        #: The remaining space for key-value pairs in responses.
         self.room = ResponseRoom()
-        #: The usage counts, or None if there is no limit on keys or bytes.
+        #: Tracks usage against the key and byte limits. None if no such limits are configured.
         self.usage: Usage | None = None
 
     @property
@@ -113,13 +114,13 @@ class StoreWriter:
 
     @property
     def revision(self) -> Revision:
-        """The store's revision as the current request sees it. It advances with the request's first change."""
+        """The store revision as seen by the current request. It advances when the request makes its first change."""
         return self.state.current_revision + (1 if self.events or self.unlisted else 0)
 
     def end(self) -> RevisionEvents | None:
-        """Finish the current request's revision, and return its changes, or None if there are none.
+        """Finish the current request's revision and return its changes, or None if nothing changed.
 
-        If any change was left out of ``events`` to save memory, the result has no events at all.
+        If any change was omitted from ``events`` to save memory, the returned event list is empty.
         """
         if self.unlisted:
             self.unlisted = 0
@@ -136,10 +137,11 @@ class StoreWriter:
         """Write a key.
 
         Args:
-            key: The whole key.
-            value: Its new value.
-            lease: Its new lease, which must exist; 0 if there is none. The old one loses the key.
-            entry: The newest index entry of the key, tombstones included; None if there is none.
+            key: The full key.
+            value: The new value.
+            lease: The id of an existing lease to attach the key to, or 0 for no lease. The key is detached from its
+                previous lease.
+            entry: The key's newest index entry, even if it is a tombstone, or None if the key has no entries.
         """
         main = self.state.current_revision + 1
         sub = len(self.events) + self.unlisted
@@ -178,10 +180,14 @@ class StoreWriter:
         before = self.view.get(key)
         value, lease = request.value, request.lease
         if request.ignore_value:
-            assert before is not None, "ignore_value on a missing key was not rejected"
+            assert before is not None, (
+                "a put with ignore_value for a missing key should have been rejected"
+            )
             value = before.value
         if request.ignore_lease:
-            assert before is not None, "ignore_lease on a missing key was not rejected"
+            assert before is not None, (
+                "a put with ignore_lease for a missing key should have been rejected"
+            )
             lease = before.lease
         self.put(key, value, lease, entry=entry)
         if before is None:
@@ -199,7 +205,8 @@ class StoreWriter:
         """Execute a validated delete as part of the current revision.
 
         Returns:
-            The number of keys deleted, and their previous values if ``prev_kv`` asks for it (`KeyList.finished`).
+            The number of keys deleted and, if ``prev_kv`` is set, their previous key-value pairs (see
+            `KeyList.finished`).
         """
         before = KeyList(self.room) if request.prev_kv else None
         count = 0
@@ -212,7 +219,7 @@ class StoreWriter:
         return count, () if before is None else before.finished()
 
     def delete(self, found: list[Found]) -> None:
-        """Delete live keys, in the order given."""
+        """Delete the given live keys in order."""
         main = self.state.current_revision + 1
         sub = len(self.events) + self.unlisted
         for key, entry in found:
@@ -236,7 +243,7 @@ class StoreWriter:
             self.events += [Event(EventType.DELETE, KeyValue(key, 0, main)) for key, _ in found]
 
     def keys_of_lease(self, lease: LeaseID) -> list[bytes]:
-        """Return the keys attached to a lease, sorted."""
+        """Return the keys attached to a lease, in sorted order."""
         return keys_of_lease(self.view, self._lease_keys.values(pack_lease(lease)))
 
     def has_keys(self, lease: LeaseID, count: int = 1) -> bool:
@@ -247,19 +254,23 @@ class StoreWriter:
         return found == count
 
     def delete_keys_of_lease(self, lease: LeaseID) -> int:
-        """Delete all keys of a lease as part of the current revision, and return their number."""
+        """Delete all keys attached to a lease as part of the current revision, and return how many were deleted."""
         count = 0
         for keys in lease_slices(self.view, self._lease_keys, lease, self.slicer):
             found: list[Found] = []
             for key in keys:
                 entry = self.view.entry(key)
                 if entry is None:
-                    raise self._lease_keys.damaged("a lease holds a key that is not live")
+                    raise self._lease_keys.damaged(
+                        "a lease's key list contains a key that does not exist"
+                    )
                 found.append((key, entry))
             self.delete(found)
             count += len(found)
         if self.has_keys(lease):
-            raise self._lease_keys.damaged("a lease holds a key that does not name it")
+            raise self._lease_keys.damaged(
+                "a lease's key list contains a key that is not attached to that lease"
+            )
         return count
 
     def _add_entry(self, place: bytes, entry: bytes) -> None:
@@ -267,14 +278,16 @@ class StoreWriter:
         self._recent.wrote(place, entry)
 
     def _detach(self, place: bytes, entry: bytes) -> None:
-        """Detach a key from the lease that its record names."""
+        """Detach a key from its current lease."""
         lease = lease_of(self.view.record(place, entry))
         if not self._lease_keys.discard(pack_lease(lease), place):
-            raise self._lease_keys.damaged("a key names a lease that does not know it")
+            raise self._lease_keys.damaged(
+                "a key is attached to a lease but is missing from that lease's key list"
+            )
         self._recent.attached(lease, -1)
         self.detached[lease] = None
 
 
 def keys_of_lease(view: View, places: list[bytes]) -> list[bytes]:
-    """Return the full keys for the given index keys, sorted."""
+    """Convert index keys to full keys and return them in sorted order."""
     return sorted(view.whole_key(place) for place in places)

@@ -1,14 +1,14 @@
 """Executes transactions (etcd's KV.Txn).
 
-Execution has four steps, so that a transaction that fails changes nothing:
+To ensure that a failed transaction has no effect, execution is divided into four steps:
 
-    choose_path     evaluates every compare, nested ones included, against the state before the
-                    transaction; the result says which branch runs at each level
-    check_path      everything that can fail in the chosen branches: leases, ignored fields of missing
-                    keys, revisions of ranges. All members come to the same result, also those that
-                    then skip the ranges because nobody waits for their answer
-    execute_path    the operations in order; a range sees the writes before it
-    `StoreWriter.end`  by the caller
+    choose_path     evaluates all comparisons, including nested ones, against the state before the
+                    transaction, and determines which branch runs at each level
+    check_path      checks the chosen branches for unknown leases, puts that ignore a field of a missing
+                    key, and unreadable revisions. All members reach the same result, even those that later skip the
+                    range reads because no client is waiting for the response
+    execute_path    runs the operations in order; a range read sees the preceding writes
+    `StoreWriter.end`  finishes the revision; this step is left to the caller
 """
 
 from __future__ import annotations
@@ -40,23 +40,23 @@ from zetcd.messages.kv import (
 
 
 class TxnPath(NamedTuple):
-    """The branch that a transaction takes, and the branches of the transactions nested in it."""
+    """Records which branch is taken by a transaction and by each of its nested transactions."""
 
     succeeded: bool
-    #: One path for each `TxnRequest` among the operations of the chosen branch, in order.
+    #: The path of each nested `TxnRequest` in the chosen branch, in order.
     nested: tuple[TxnPath, ...] = ()
 
 
 def chosen(request: TxnRequest, path: TxnPath) -> tuple[RequestOp, ...]:
-    """Return the operations that run."""
+    """Return the operations in the chosen branch."""
     return request.success if path.succeeded else request.failure
 
 
 def choose_path(view: View, request: TxnRequest, compares: Compares | None = None) -> TxnPath:
-    """Evaluate all compares against the state that ``view`` shows.
+    """Evaluate a transaction's comparisons against ``view`` to determine which branches will run.
 
     Raises:
-        LimitReached: the compares exceed the budget that ``compares`` was given.
+        LimitReached: evaluating the comparisons exceeds the budget of ``compares``.
     """
     compares = compares or Compares(Slicer())
     succeeded = True
@@ -70,12 +70,12 @@ def choose_path(view: View, request: TxnRequest, compares: Compares | None = Non
 
 
 def check_path(view: View, request: TxnRequest, path: TxnPath, leases: Container[LeaseID]) -> None:
-    """Check that every chosen operation will succeed.
+    """Check that every operation in the chosen branches will succeed.
 
     Raises:
-        KeyNotFound: a field of a missing key is to be kept.
-        LeaseNotFound: a put names an unknown lease.
-        Compacted, FutureRev: a range names a revision that cannot be read.
+        KeyNotFound: a put sets ``ignore_value`` or ``ignore_lease`` for a key that does not exist.
+        LeaseNotFound: a put specifies a lease that does not exist.
+        Compacted, FutureRev: a range requests a revision that is not available.
     """
     nested = iter(path.nested)
     for operation in chosen(request, path):
@@ -84,7 +84,8 @@ def check_path(view: View, request: TxnRequest, path: TxnPath, leases: Container
             _check_lease(operation, leases)
         elif isinstance(operation, RangeRequest):
             if operation.revision < 0:
-                # etcd also refuses a negative revision here, although outside a transaction it reads the current one.
+                # As in etcd, a negative revision is rejected inside a transaction, although outside a transaction it
+                # selects the current revision.
                 raise Compacted
             view.resolve_revision(operation.revision)
         elif isinstance(operation, TxnRequest):
@@ -92,11 +93,11 @@ def check_path(view: View, request: TxnRequest, path: TxnPath, leases: Container
 
 
 def check_put_state(view: View, request: PutRequest, leases: Container[LeaseID]) -> None:
-    """Check a put outside a transaction. Here etcd reports a bad lease before a missing key.
+    """Check a standalone put against the store. As in etcd, the lease is checked before the key.
 
     Raises:
-        LeaseNotFound: the lease is unknown.
-        KeyNotFound: a field of a missing key is to be kept.
+        LeaseNotFound: the lease does not exist.
+        KeyNotFound: ``ignore_value`` or ``ignore_lease`` is set, but the key does not exist.
     """
     _check_lease(request, leases)
     _check_kept_fields(view, request)
@@ -113,7 +114,7 @@ def _check_lease(request: PutRequest, leases: Container[LeaseID]) -> None:
 
 
 def operations_of(request: TxnRequest, path: TxnPath) -> list[RequestOp]:
-    """Return the chosen operations in order, with nested transactions flattened."""
+    """Return the operations in the chosen branch, in order, with nested transactions flattened."""
     operations: list[RequestOp] = []
     nested = iter(path.nested)
     for operation in chosen(request, path):
@@ -127,7 +128,7 @@ def operations_of(request: TxnRequest, path: TxnPath) -> list[RequestOp]:
 def writes_of(
     request: TxnRequest, path: TxnPath
 ) -> tuple[list[PutRequest], list[DeleteRangeRequest]]:
-    """Return the chosen puts and deletes, nested ones included."""
+    """Return the puts and deletes in the chosen branch, including those in nested transactions."""
     operations = operations_of(request, path)
     puts = [each for each in operations if isinstance(each, PutRequest)]
     return puts, [each for each in operations if isinstance(each, DeleteRangeRequest)]
@@ -136,17 +137,18 @@ def writes_of(
 def execute_path(
     writer: StoreWriter, request: TxnRequest, path: TxnPath, *, wants_responses: bool
 ) -> tuple[ResponseOp, ...]:
-    """Execute the chosen operations as part of the writer's current revision.
+    """Execute the operations in the chosen branch as part of the writer's current revision.
 
     Args:
-        writer: Where to write.
-        request: A transaction that `check_path` accepts.
-        path: The result of `choose_path` on the same state.
-        wants_responses: False skips what only the answer needs (ranges, previous values).
+        writer: The writer to apply the changes with.
+        request: A transaction that has passed `check_path`.
+        path: The result of calling `choose_path` on the same store state.
+        wants_responses: If False, skip the work that is only needed for the response, such as reading ranges and
+            previous values.
 
     Returns:
-        One response per operation, or nothing if not wanted. Their headers hold the running
-        revision only.
+        One response per operation, or an empty tuple if responses were not requested. Each response header contains
+        only the revision at that point in the transaction.
     """
     responses: list[ResponseOp] = []
     nested = iter(path.nested)

@@ -1,19 +1,20 @@
-"""Counts the keys and bytes under each limit, and refuses writes that would exceed it.
+"""Tracks key and byte usage for each limit, and rejects writes that would exceed a limit.
 
-A limit counts all keys in its spans, no matter who wrote them. A prefix's limit applies to writes by any user, and a
-user's limit only to that user's writes.
+All keys in a limit's spans count toward the limit, regardless of who wrote them. A prefix limit is enforced for all
+users, whereas a user limit is enforced only for that user's writes.
 
-Only the newest value of each key is counted. History is left out because members compact it at different times, and all
-members must reach the same numbers.
+Only the latest value of each key counts toward a limit. History is excluded because all members must compute the same
+usage, but they compact at different times.
 
-Keys that existed before their limit are counted in slices, one with each log entry, so that a large prefix blocks
-nobody. `Use.place` is the position of that count, and is the same on every member at the same entry::
+Keys that already exist when a limit is set are counted in slices, one slice per log entry, so that counting a large
+prefix does not block other requests. `Use.place` tracks the progress of this scan, and is the same on all members at a
+given log index::
 
     keys below /a/     /a/1   /a/2   /a/3   /a/4   /a/5
-                       counted       ▲ place: later keys are counted when it gets there
+                       counted       ▲ place: later keys are counted when the scan reaches them
 
-    put /a/1           is counted at once
-    put /a/4           is not: the slice that reaches it will find its newest value
+    put /a/1           is counted immediately
+    put /a/4           is not counted yet, because the scan will pick up its latest value
 """
 
 from __future__ import annotations
@@ -31,20 +32,21 @@ from zetcd.errors import LimitReached
 from zetcd.messages.kv import DeleteRangeRequest, PutRequest
 from zetcd.messages.limits import Holder
 
-#: The limits of one slice, which are the same on every member and in every version. They do not bound its duration,
-#: because a slice may also skip any number of compacted tombstones that are not removed yet.
+#: Size limits for one slice of the initial usage count. They must be the same on all members and in all versions. They
+#: do not limit how long a slice takes, because it may also have to skip any number of compacted tombstones that have
+#: not been removed yet.
 SLICE_KEYS: Final = 10_000
 SLICE_BYTES: Final = 16 * 1024 * 1024
 
 
 def holder_text(holder: Holder) -> str:
-    """Describe the user or the prefix of a limit for an error message."""
+    """Describe the user or prefix that a limit applies to, for use in an error message."""
     user, prefix = holder
-    return f"of user {user}" if user else f"below {prefix.decode('utf-8', 'backslashreplace')}"
+    return f"for user {user}" if user else f"below {prefix.decode('utf-8', 'backslashreplace')}"
 
 
 class Use:
-    """The current and maximum numbers of keys and bytes for one limit."""
+    """Tracks the number of keys and bytes in use under one limit, along with the maximums allowed."""
 
     __slots__ = (
         "bytes_max",
@@ -67,22 +69,22 @@ class Use:
         place: bytes | None = None,
         skips_compacted: bool = False,
     ) -> None:
-        """Start with these counts. ``place`` is the next index key to count; None if all are counted."""
+        """Initialize the usage counts. ``place`` is the next index key to count, or None if counting is complete."""
         self.holder = holder
-        #: The spans, ascending and without overlap.
+        #: The non-overlapping spans that the limit covers, in ascending order.
         self.spans = spans
-        #: The maximums; 0 means no limit.
+        #: The maximum number of keys and bytes allowed. A value of 0 means unlimited.
         self.keys_max = 0
         self.bytes_max = 0
         self.keys = keys
         self.stored_bytes = stored_bytes
         self.place = place
-        #: Whether the initial count ignores compacted tombstones, which some members may have removed already. It is
-        #: False only for prefix limits that were set under log version 1.
+        #: Whether the initial usage count ignores compacted tombstones, which some members may already have removed.
+        #: This is False only for prefix limits that were set under log version 1.
         self.skips_compacted = skips_compacted or bool(holder[0])
 
     def check(self, keys: int, size: int) -> None:
-        """Refuse to add keys or bytes beyond a limit. Reducing the usage is always allowed.
+        """Check that adding keys or bytes would not exceed the limit. Reducing usage is always allowed.
 
         Raises:
             LimitReached: the limit would be exceeded.
@@ -95,12 +97,13 @@ class Use:
     def _refuse(self, what: str, used: int, allowed: int, more: int) -> None:
         shown = holder_text(self.holder)
         raise LimitReached(
-            f"{used} of {allowed} {what} {shown} are in use, and this request needs {more} more; delete some first"
+            f"{used} of {allowed} {what} {shown} are in use, and this request requires {more} more; delete some "
+            "keys first"
         )
 
 
 class Usage:
-    """The limits of one store on keys or bytes.
+    """Tracks and enforces a store's key and byte limits.
 
     Invariant: each `Use` counts exactly the live keys in its spans whose index keys precede its ``place``.
     """
@@ -110,18 +113,18 @@ class Usage:
     def __init__(self, uses: Iterable[Use] = ()) -> None:
         self._uses = {each.holder: each for each in uses}
         self._by_span = SpanMap([(span, use) for use in self.uses for span in use.spans])
-        #: Whether some keys that existed before their limit have not been counted yet.
+        #: Whether the initial count of existing keys is still in progress for any limit.
         self.is_counting = any(each.place is not None for each in self._uses.values())
-        #: The usage counts that have changed and are not stored yet.
+        #: The usage counts that have unsaved changes.
         self.changed_uses: dict[Holder, Use] = {}
 
     @property
     def uses(self) -> list[Use]:
-        """The usage of every limit, sorted: prefixes first, then users."""
+        """The usage for each limit, sorted with prefix limits before user limits."""
         return [self._uses[holder] for holder in sorted(self._uses)]
 
     def note(self, key: bytes, before: int, after: int) -> None:
-        """Record a change in the combined size of a key and its value. A size of 0 means that the key is absent."""
+        """Update the usage counts after a key-value pair changes size. A size of 0 means that the key is absent."""
         place = index_key(key)
         for use in self._by_span.over(place):
             if use.place is None or place < use.place:
@@ -137,10 +140,10 @@ class Usage:
         user: str = "",
         slicer: Slicer | None = None,
     ) -> None:
-        """Refuse writes of ``user`` that together would exceed a limit.
+        """Check that the combined effect of these writes by ``user`` would not exceed any limit.
 
         Raises:
-            LimitReached: names the limit.
+            LimitReached: a limit would be exceeded. The error message identifies the limit.
         """
         growth: dict[Holder, tuple[int, int]] = {}
         for put in puts:
@@ -164,7 +167,7 @@ class Usage:
         user: str,
         slicer: Slicer,
     ) -> None:
-        """Subtract the deleted keys from ``growth``. Ranges may overlap, but each key is subtracted once."""
+        """Subtract the deleted keys from ``growth``, counting each key once even if the ranges overlap."""
         deleted = IntervalSet()
         for each in deletes:
             deleted.add(each.key, each.range_end)
@@ -175,7 +178,7 @@ class Usage:
                         _grow(growth, uses, -1, -view.stored_bytes(entry))
 
     def _limiting(self, key: bytes, user: str) -> list[Use]:
-        """Return the limits that may refuse a write of ``user`` to ``key``."""
+        """Return the limits that apply when ``user`` writes to ``key``."""
         return [use for use in self._by_span.over(index_key(key)) if use.holder[0] in ("", user)]
 
     def count_slice(
@@ -185,7 +188,10 @@ class Usage:
         bytes_max: int = SLICE_BYTES,
         slicer: Slicer | None = None,
     ) -> None:
-        """Count one slice of the keys that predate their limit. Every member must count the same slice."""
+        """Count the next slice of keys that existed before their limit was set.
+
+        All members must count exactly the same slice.
+        """
         keys_left, bytes_left = keys_max, bytes_max
         for place, uses in self._scans():
             if keys_left > 0 and bytes_left > 0:
@@ -197,7 +203,7 @@ class Usage:
         self.is_counting = any(use.place is not None for use in self._uses.values())
 
     def _scans(self) -> list[tuple[bytes, list[Use]]]:
-        """Group the unfinished counts that can share a scan, and return each group with its next index key."""
+        """Group the limits whose initial counts can share a scan, and return each group with its next index key."""
         scans: dict[tuple[bytes, bool, tuple[Span, ...]], list[Use]] = {}
         for use in self.uses:
             if use.place is not None:
@@ -214,7 +220,7 @@ def _grow(growth: dict[Holder, tuple[int, int]], uses: list[Use], keys: int, siz
 def _count(
     view: View, uses: list[Use], entries: Iterator[Found], keys_max: int, bytes_max: int
 ) -> tuple[int, int]:
-    """Add the next ``entries`` to ``uses``. Return the number of keys scanned and the size of the live ones."""
+    """Count ``entries`` toward ``uses``. Return the number of keys scanned and the total size of the live ones."""
     scanned = keys = size = 0
     following: bytes | None = None
     for place, entry in entries:
@@ -233,7 +239,7 @@ def _count(
 
 
 def _entries(view: View, use: Use, first: bytes, slicer: Slicer) -> Iterator[Found]:
-    """Yield the index keys that count towards a slice, from ``first`` on, with their newest entries."""
+    """Yield the index keys that count toward a slice, with their newest entries, starting at ``first``."""
     compacted = entry_bound(max(view.state.compact_revision - 1, 0))
     for start, stop in use.spans:
         if stop is None or first < stop:

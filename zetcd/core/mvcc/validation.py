@@ -1,7 +1,8 @@
-"""Validates requests, as far as that is independent of the store's state.
+"""Performs the request validation that does not depend on the store's state.
 
-Gateways call these before they propose, and the applier again before it executes. Both must come to the same result on
-every member. Errors and their texts are etcd's; see etcd's v3rpc key checks.
+The gateways run these checks before proposing a request, and the applier repeats them before executing it. The results
+must be the same in both places and on all members. The errors and messages match those of the key checks in etcd's
+v3rpc package.
 """
 
 from __future__ import annotations
@@ -32,20 +33,20 @@ from zetcd.messages.kv import (
     TxnRequest,
 )
 
-#: Lease ids, revisions and limits are signed 64-bit numbers, as in etcd. MessagePack can carry larger values, which
-#: would cause unexpected exceptions later if they were not refused here.
+#: As in etcd, lease ids, revisions and limits are signed 64-bit integers. MessagePack can encode larger values, so they
+#: must be rejected here to avoid unexpected exceptions later.
 INT64_MAX: Final = 2**63 - 1
-#: Hard limit on the nesting of transactions, whatever the configuration. It is far below the decoder's own limit.
+#: Hard limit on transaction nesting depth, regardless of the configuration. It is far below the decoder's own limit.
 TXN_DEPTH_MAX: Final = 64
 
 
 def check_range(request: RangeRequest) -> None:
-    """Check a range.
+    """Validate a range request.
 
     Raises:
-        EmptyKey: there is no key.
-        InvalidSortOption: the sort order or target is not known.
-        InvalidArgument: a number has more than 64 bits.
+        EmptyKey: the key is empty.
+        InvalidSortOption: the sort order or sort target is unknown.
+        InvalidArgument: a numeric field does not fit in 64 bits.
     """
     if not request.key:
         raise EmptyKey
@@ -63,24 +64,24 @@ def check_range(request: RangeRequest) -> None:
 
 
 def _refuse_numbers(request: RangeRequest) -> NoReturn:
-    """Raise an error that names the first field of a range request that exceeds 64 bits."""
+    """Raise an error for the first field in a range request that does not fit in 64 bits."""
     values: dict[str, object] = {name: getattr(request, name) for name in _RANGE_NUMBERS}
     field, value = next(
         (name, value)
         for name, value in values.items()
         if isinstance(value, int) and value > INT64_MAX
     )
-    raise InvalidArgument(field=field, value=value, limit="a signed 64-bit number")
+    raise InvalidArgument(field=field, value=value, limit="a signed 64-bit integer")
 
 
 def check_put(request: PutRequest) -> None:
-    """Check a put.
+    """Validate a put request.
 
     Raises:
-        EmptyKey: there is no key.
-        ValueProvided: there is a value although it is to be ignored.
-        LeaseProvided: there is a lease although it is to be ignored.
-        InvalidArgument: the lease id has more than 64 bits.
+        EmptyKey: the key is empty.
+        ValueProvided: a value was provided together with ``ignore_value``.
+        LeaseProvided: a lease was provided together with ``ignore_lease``.
+        InvalidArgument: the lease id does not fit in 64 bits.
     """
     if not request.key:
         raise EmptyKey
@@ -93,10 +94,10 @@ def check_put(request: PutRequest) -> None:
 
 
 def check_delete_range(request: DeleteRangeRequest) -> None:
-    """Check a delete.
+    """Validate a delete request.
 
     Raises:
-        EmptyKey: there is no key.
+        EmptyKey: the key is empty.
     """
     if not request.key:
         raise EmptyKey
@@ -106,29 +107,30 @@ def check_lease_id(lease: LeaseID) -> None:
     """Check that a lease id fits into a signed 64-bit integer.
 
     Raises:
-        InvalidArgument: the id does not fit.
+        InvalidArgument: the lease id is out of range.
     """
     if not -INT64_MAX - 1 <= lease <= INT64_MAX:
-        raise InvalidArgument(field="lease", value=lease, limit="a signed 64-bit number")
+        raise InvalidArgument(field="lease", value=lease, limit="a signed 64-bit integer")
 
 
 def check_txn(
     request: TxnRequest, max_ops: int | None = None, max_depth: int = TXN_DEPTH_MAX
 ) -> None:
-    """Check a transaction with everything nested in it.
+    """Validate a transaction, including all of its operations and nested transactions.
 
     Args:
-        request: What to check.
-        max_ops: Maximum length of each list of operations, or None for no limit (in the applier, as members may be
-            configured differently).
-        max_depth: Levels of transactions at most, the outermost included.
+        request: The transaction to validate.
+        max_ops: The maximum length of each list of operations, or None for no limit. The applier passes None because
+            members may be configured differently.
+        max_depth: The maximum nesting depth, counting the outermost transaction.
 
     Raises:
-        TooManyOps: a list is too long; a nested transaction may use what its parent leaves.
-        TxnTooDeep: there are too many levels.
-        DuplicateKey: a branch puts a key twice, or puts and deletes it.
-        InvalidArgument: a compare's operand does not fit its target.
-        EmptyKey, InvalidSortOption, ValueProvided, LeaseProvided: an operation is wrong by itself.
+        TooManyOps: a list of operations is too long. A nested transaction may use only the part of the limit that its
+            parent has not used.
+        TxnTooDeep: transactions are nested too deeply.
+        DuplicateKey: a branch puts the same key twice, or both puts and deletes it.
+        InvalidArgument: a comparison's operand has the wrong type for its target.
+        EmptyKey, InvalidSortOption, ValueProvided, LeaseProvided: an individual operation is invalid.
     """
     _check_operations(request, max_ops, max_depth)
     if _has_two_writes(request):
@@ -137,7 +139,7 @@ def check_txn(
 
 
 def is_read_only(request: TxnRequest) -> bool:
-    """Return whether a transaction has only ranges, and so can bypass the log.
+    """Return whether a transaction contains only range operations and can therefore bypass the log.
 
     As in etcd, a nested transaction counts as a write.
     """
@@ -149,9 +151,10 @@ def is_read_only(request: TxnRequest) -> bool:
 
 
 def is_serializable(request: TxnRequest) -> bool:
-    """Return whether a transaction may be answered from local state without a quorum.
+    """Return whether a transaction can be served from local state without contacting a quorum.
 
-    Only a range can request that, so a transaction with only compares is linearizable (unlike in etcd).
+    Only range operations can request a serializable read. Unlike in etcd, a transaction that contains only comparisons
+    is therefore linearizable.
     """
     operations = request.success + request.failure
     return bool(operations) and all(
@@ -175,7 +178,7 @@ def _check_operations(request: TxnRequest, budget: int | None, depth: int) -> No
 
 
 def _check_operation(operation: RequestOp, budget: int | None, depth: int) -> None:
-    """Check one operation of a transaction."""
+    """Validate a single operation in a transaction."""
     if isinstance(operation, PutRequest):
         check_put(operation)
     elif isinstance(operation, RangeRequest):
@@ -187,7 +190,7 @@ def _check_operation(operation: RequestOp, budget: int | None, depth: int) -> No
 
 
 def _check_compare(compare: Compare) -> None:
-    """Check one compare."""
+    """Validate a single comparison."""
     if not compare.key:
         raise EmptyKey
     if (compare.target is CompareTarget.VALUE) is not isinstance(compare.operand, bytes):
@@ -196,7 +199,7 @@ def _check_compare(compare: Compare) -> None:
 
 
 def _has_two_writes(request: TxnRequest) -> bool:
-    """Return whether a branch has two writes or a nested transaction, so that duplicates are possible."""
+    """Return whether either branch has multiple writes or a nested transaction, making duplicates possible."""
     for branch in (request.success, request.failure):
         writes = [operation for operation in branch if not isinstance(operation, RangeRequest)]
         if len(writes) > 1 or any(isinstance(write, TxnRequest) for write in writes):
@@ -204,12 +207,12 @@ def _has_two_writes(request: TxnRequest) -> bool:
     return False
 
 
-#: Keys put and ranges deleted by some list of operations.
+#: The keys that a list of operations puts, and the ranges that it deletes.
 _Writes: TypeAlias = tuple[set[bytes], IntervalSet]
 
 
 def _check_duplicates(operations: tuple[RequestOp, ...]) -> _Writes:
-    """Check that a branch writes no key twice, and return the keys that it puts and the ranges that it deletes.
+    """Check a branch for duplicate writes, and return the keys that it puts and the ranges that it deletes.
 
     The two branches of a nested transaction may write the same key, because only one of them runs. Both are checked
     against the other operations of the parent branch. Overlapping deletes are allowed.
@@ -225,9 +228,10 @@ def _check_duplicates(operations: tuple[RequestOp, ...]) -> _Writes:
         if isinstance(operation, TxnRequest)
         for branch in (operation.success, operation.failure)
     ]
-    # The two branches of one nested transaction sit side by side in `nested`.
+    # The success and failure branches of each nested transaction are adjacent in `nested`.
     pairs = [(nested[position], nested[position + 1]) for position in range(0, len(nested), 2)]
-    # Check each nested transaction against later deletes, then against earlier writes. This takes two lookups per key.
+    # Check each nested transaction for conflicts with later deletes, and then with earlier writes. This takes two
+    # lookups per key.
     later = IntervalSet()
     for first, second in pairs[::-1]:
         _check_not_deleted(later, first, second)
@@ -246,7 +250,10 @@ def _check_duplicates(operations: tuple[RequestOp, ...]) -> _Writes:
 
 
 def _check_not_deleted(deletes: IntervalSet, first: _Writes, second: _Writes) -> None:
-    """Check that neither branch of a nested transaction puts a key in ``deletes``, then add their deletes to it."""
+    """Check that neither branch of a nested transaction puts a key that is in ``deletes``.
+
+    Then add the ranges deleted by both branches to ``deletes``.
+    """
     if not deletes.is_empty and any(deletes.covers(key) for key in sorted(first[0] | second[0])):
         raise DuplicateKey
     deletes.update(first[1])

@@ -1,12 +1,12 @@
-"""Finds the live keys of a range at a revision, and reads their values.
+"""Finds the keys in a range that are live at a given revision, and reads their values.
 
-This module encapsulates how the index is read. Finding keys uses only the index. A caller that needs values fetches the
-records afterwards, once filters and limits have been applied.
+This module hides the details of reading the index. Keys are found using the index alone. Callers that need values fetch
+the records later, after applying filters and limits.
 
-A range of n keys costs O(n), however long the history of each key is, because the index gives the newest entry of a key
-first, and an older revision is one search away. Keys that were deleted and not yet compacted away still count towards
-n. Counting visits a few hundred keys at the edges of the range, and blocks that have changed since the revision
-(`key_blocks`).
+Reading a range of n keys takes O(n) time regardless of how much history each key has, because the index stores a key's
+newest entry first and any older revision can be found with a single seek. Deleted keys count toward n until they are
+compacted. Counting a range only scans a few hundred keys at its ends, plus any blocks that have changed since the
+requested revision (`key_blocks`).
 """
 
 from __future__ import annotations
@@ -39,8 +39,8 @@ from zetcd.core.mvcc.state import StoreState, load_state
 from zetcd.errors import Compacted, FutureRev
 from zetcd.messages.kv import KeyValue
 
-#: Number of index keys that are counted at once. If any of them changed after the requested revision, the batch is
-#: counted key by key.
+#: Number of index keys to count per batch. If any of them changed after the requested revision, the keys in that batch
+#: are checked individually.
 _COUNT_BATCH_KEYS: Final = 256
 #: Offset of the create revision and version in an index entry. A record starts with the same two fields.
 _ENTRY_CREATED: Final = 12
@@ -50,9 +50,9 @@ Found: TypeAlias = tuple[bytes, bytes]
 
 
 class View:
-    """The key space as one transaction sees it, at any revision that is not compacted.
+    """A transaction's view of the key space, readable at any revision that has not been compacted.
 
-    ``state`` is shared with the writer inside a write transaction, so that its changes are seen.
+    In a write transaction, the view shares ``state`` with the writer so that it sees the writer's changes.
     """
 
     __slots__ = (
@@ -73,7 +73,7 @@ class View:
         blocks: KeyBlocks | None = None,
         recent: RecentChanges | None = None,
     ) -> None:
-        """View the tables of ``transaction``. The ``state`` is loaded unless it is given.
+        """Create a view of ``transaction``. If ``state`` is omitted, it is loaded from the transaction.
 
         Pass ``blocks`` to reuse the block counts from another view of the store. Only the writer passes ``recent``.
         """
@@ -81,17 +81,18 @@ class View:
         self._blocks = blocks
         self.recent = recent
         self._heads: ReadTable | None = None
-        #: The last verified index key. This saves a second check when a transaction compares a key and then writes it.
+        #: The most recently verified index key. This avoids a second check when a transaction compares a key and then
+        #: writes it.
         self._verified = b""
         self.rev: ReadTable = transaction.table(Table.REV)
         self.index: ReadTable = transaction.table(Table.INDEX)
         self.state = load_state(transaction) if state is None else state
 
     def resolve_revision(self, revision: Revision) -> Revision | None:
-        """Validate a requested revision and return it, or None (the current revision) if it is 0 or less.
+        """Validate and return a requested revision. If it is 0 or less, return None to mean the current revision.
 
         Raises:
-            FutureRev: the revision has not been reached.
+            FutureRev: the revision is newer than the current revision.
             Compacted: the revision has been compacted.
         """
         if revision <= 0:
@@ -103,7 +104,7 @@ class View:
         return revision
 
     def newest(self, place: bytes) -> bytes | None:
-        """Return the newest entry of an index key, which may be a tombstone."""
+        """Return an index key's newest entry, even if that entry is a tombstone."""
         entry = self.index.get(place)
         if self.recent is not None:
             self.recent.check_entry(self.index, place, entry)
@@ -118,16 +119,16 @@ class View:
         return entry
 
     def verify(self, key: bytes, entry: bytes) -> None:
-        """Raise `ReadTable.damaged` unless an index entry matches its record. The value is not decompressed."""
+        """Raise `ReadTable.damaged` if an index entry does not match its record. The value is not decompressed."""
         if self._heads is None:
             self._heads = self.rev.left_compressed()
         record = self._heads.get(record_key_of(entry))
         if record is None:
-            raise self.index.damaged("an index entry has no record")
+            raise self.index.damaged("an index entry refers to a missing record")
         self._check(key, entry, head_of(record))
 
     def entry(self, key: bytes, revision: Revision | None = None) -> bytes | None:
-        """Return the index entry of ``key`` if it is live at ``revision``. None selects the current revision."""
+        """Return the index entry for ``key`` at ``revision`` (default: current), or None if the key is not live."""
         place = index_key(key)
         entry = self.newest(place)
         if revision is not None and entry is not None and entry < entry_bound(revision):
@@ -135,7 +136,7 @@ class View:
         return None if entry is None or entry[ENTRY_FLAGS] & TOMBSTONE else entry
 
     def get(self, key: bytes, revision: Revision | None = None) -> KeyValue | None:
-        """Return ``key`` at ``revision`` (None selects the current one), or None if it is not live."""
+        """Return the key-value pair at ``revision`` (default: current), or None if ``key`` is not live."""
         entry = self.entry(key, revision)
         if entry is None:
             return None
@@ -144,10 +145,10 @@ class View:
     def live(
         self, key: bytes, range_end: bytes, revision: Revision | None = None
     ) -> Iterator[Found]:
-        """Yield the live keys of ``[key, range_end)`` in key order.
+        """Yield the live keys in ``[key, range_end)``, in key order.
 
-        A ``revision`` of None selects the current one. ``range_end`` is b"" for one key and a zero byte for all keys
-        from ``key`` on. The index must not be changed while the iterator is used.
+        If ``revision`` is None, the current revision is used. A ``range_end`` of b"" selects a single key, and a zero
+        byte selects all keys greater than or equal to ``key``. The index must not be modified during iteration.
         """
         if not range_end:
             entry = self.entry(key, revision)
@@ -163,7 +164,7 @@ class View:
         return _within(ordered, key, None if stop is None else range_end)
 
     def live_of(self, newest: list[Found], revision: Revision | None) -> list[Found]:
-        """Return the given index keys that are live at ``revision``, with their entries at that revision."""
+        """Filter index keys to those live at ``revision``, and return them with their entries at that revision."""
         bound = b"" if revision is None else entry_bound(revision)
         has_deleted = False
         for _, entry in newest:
@@ -174,7 +175,7 @@ class View:
         return list(_not_deleted(iter(newest))) if has_deleted else newest
 
     def count(self, key: bytes, range_end: bytes, revision: Revision | None = None) -> int:
-        """Return the number of keys that `live` yields."""
+        """Return the number of keys that `live` would yield."""
         if not range_end or not has_plain_bounds(key, range_end):
             return sum(1 for _ in self.live(key, range_end, revision))
         start, stop = scan_bounds(key, range_end)
@@ -187,10 +188,10 @@ class View:
         revision: Revision | None,
         keys_max: int = sys.maxsize,
     ) -> tuple[int, bytes | None]:
-        """Count live keys of ``[start, stop)`` until ``keys_max`` index keys were visited.
+        """Count the live keys in ``[start, stop)``, visiting at most ``keys_max`` index keys.
 
         Returns:
-            Their number, and the index key to continue from, or None at the end.
+            The number of live keys counted, and the index key at which to resume (None if the count is complete).
         """
         if stop is not None and stop <= start:
             return 0, None
@@ -209,7 +210,7 @@ class View:
         return total, place
 
     def blocks(self) -> KeyBlocks:
-        """Return the per-block key counts for this view's state."""
+        """Return the per-block key counts as seen by this view."""
         blocks = self._blocks = self._blocks or KeyBlocks()
         blocks.refresh(self._transaction, self.state)
         return blocks
@@ -217,7 +218,7 @@ class View:
     def _visit(
         self, place: bytes, end: bytes | None, revision: Revision | None, keys: int
     ) -> tuple[int, bytes | None]:
-        """Visit up to ``keys`` index keys of ``[place, end)``. Return the number of live ones, and the next key."""
+        """Scan up to ``keys`` index keys in ``[place, end)``, and return the live key count and the next key."""
         entries, following = self.index.first_values(place, end, keys)
         if revision is None or not entries or min(entries) >= entry_bound(revision):
             return live_count(entries), following
@@ -225,7 +226,7 @@ class View:
         return sum(1 for _ in self._live_at(newest, revision)), following
 
     def kvs(self, found: Sequence[Found], *, keys_only: bool = False) -> tuple[KeyValue, ...]:
-        """Return the found keys with their values, which are left empty with ``keys_only``."""
+        """Return the key-value pairs for ``found``. If ``keys_only`` is set, the values are left empty."""
         if keys_only:
             return tuple([self._key_only(key, entry) for key, entry in found])
         heads = [unpack_entry(entry) for _, entry in found]
@@ -240,11 +241,11 @@ class View:
         )
 
     def stored_bytes(self, entry: bytes) -> int:
-        """Return how many bytes the key and the value of an index entry have together."""
+        """Return the combined size of the key and value that an index entry refers to."""
         return len(self.record(b"", entry)) - HEADER_BYTES
 
     def whole_key(self, place: bytes) -> bytes:
-        """Return the key that an index key stands for."""
+        """Return the full key that corresponds to an index key."""
         if len(place) <= PLAIN_BYTES_MAX:
             return place
         entry = self.index.get(place)
@@ -253,15 +254,15 @@ class View:
         return key_of(self.record(place, entry))
 
     def record(self, key: bytes, entry: bytes) -> bytes:
-        """Return the record that an index entry of ``key`` points to; see `_check`."""
+        """Read the record that an index entry for ``key`` points to, and verify it with `_check`."""
         record = self.rev.get(record_key_of(entry))
         if record is None:
-            raise self.index.damaged("an index entry has no record")
+            raise self.index.damaged("an index entry refers to a missing record")
         self._check(key, entry, record)
         return record
 
     def records(self, found: Sequence[Found], record_keys: Sequence[bytes]) -> list[bytes]:
-        """Return the records of the found keys, given the records' keys in the history table."""
+        """Read the records at ``record_keys`` and verify them against the index entries in ``found``."""
         records = self.rev.get_many(record_keys)
         for at, (key, entry) in enumerate(found):
             self._check(key, entry, records[at])
@@ -270,8 +271,8 @@ class View:
     def _check(self, key: bytes, entry: bytes, record: bytes) -> None:
         """Raise `ReadTable.damaged` if a record does not match its index entry. The index has no checksums.
 
-        ``key`` is the whole key, its index key, or empty if it is not known. ``entry`` may be truncated to its
-        revision.
+        ``key`` may be the full key or the index key, or empty if it is unknown. ``entry`` may be truncated to just its
+        revision fields.
         """
         is_same = len(entry) < ENTRY_BYTES or (
             record.startswith(entry[_ENTRY_CREATED:ENTRY_FLAGS])
@@ -281,10 +282,10 @@ class View:
             whole = key_of(record)
             is_same = whole == key or index_key(whole) == key
         if not is_same:
-            raise self.index.damaged("an index entry leads to the record of another change")
+            raise self.index.damaged("an index entry points to the wrong record")
 
     def _key_only(self, key: bytes, entry: bytes) -> KeyValue:
-        """Return a found key without its value. Its record is read only if it has a lease."""
+        """Build a `KeyValue` with an empty value. The record is read only if the key has a lease."""
         main, _, create_revision, version, flags = unpack_entry(entry)
         lease = lease_of(self.record(key, entry)) if flags & HAS_LEASE else 0
         return KeyValue(key, create_revision, MAIN_MAX - main, version, b"", lease)
@@ -323,9 +324,10 @@ def _key_value(key: bytes, head: tuple[int, ...], record: bytes) -> KeyValue:
 
 
 def _not_deleted(newest: Iterator[Found]) -> Iterator[Found]:
-    """Keep the index keys whose newest entry is not a tombstone.
+    """Yield the index keys whose newest entry is not a tombstone.
 
-    This function and the next avoid generator expressions, which mypyc would turn into a list of all keys.
+    This function and `_within` avoid generator expressions, because mypyc would evaluate them eagerly into a list of
+    all keys.
     """
     for item in newest:
         if not item[1][ENTRY_FLAGS] & TOMBSTONE:
@@ -333,7 +335,7 @@ def _not_deleted(newest: Iterator[Found]) -> Iterator[Found]:
 
 
 def _within(found: Iterator[Found], key: bytes, range_end: bytes | None) -> Iterator[Found]:
-    """Keep the keys in ``[key, range_end)``. An end of None is unbounded."""
+    """Yield the keys that are in ``[key, range_end)``. If ``range_end`` is None, there is no upper bound."""
     for item in found:
         if item[0] >= key and (range_end is None or item[0] < range_end):
             yield item

@@ -1,4 +1,4 @@
-"""Hands each committed entry to the apply actor once, in order, and tracks its progress."""
+"""Sends each committed entry to the apply actor once, in order, and tracks how far it has progressed."""
 
 from __future__ import annotations
 
@@ -19,34 +19,34 @@ if TYPE_CHECKING:
 
 
 class Applying:
-    """Tracks the entries that were handed to the apply actor and are not yet reported as applied.
+    """Tracks the entries that have been sent to the apply actor but not yet reported as applied.
 
-    Invariant: ``bytes_total`` is the sum over ``sizes``, whose indexes ascend.
+    Invariant: ``sizes`` is sorted by index, and ``bytes_total`` is the sum of its byte counts.
     """
 
     __slots__ = ("bytes_total", "read", "read_low", "sizes", "snapshot_to_load", "wanted_snapshot")
 
     def __init__(self) -> None:
-        #: (last index, bytes) of each batch that is not yet reported as applied.
+        #: The last index and size in bytes of each batch that has not been reported as applied yet.
         self.sizes: list[tuple[Index, int]] = []
         self.bytes_total = 0
         #: The ``low`` index of the outstanding `LogRead` for the apply actor, or 0 if there is none.
         self.read_low: Index = 0
-        #: The response to that read, kept until its entries are handed to the apply actor.
+        #: The response to the `LogRead`, retained until its entries are sent to the apply actor.
         self.read: LogReadResp | None = None
-        #: Snapshot that the apply actor must load before it continues, if any.
+        #: The snapshot that the apply actor must load before applying more entries, if any.
         self.snapshot_to_load: SnapshotMetadata | None = None
-        #: Unless this is 0, no entries are applied until a snapshot at or after this index arrives (`refill`).
+        #: If nonzero, no entries are applied until a snapshot at or after this index arrives (see `refill`).
         self.wanted_snapshot: Index = 0
 
     def forget_batches(self) -> None:
-        """Forget the outstanding batches, because the apply process that had them is gone."""
+        """Discard the outstanding batches after the apply process that received them has exited."""
         self.sizes.clear()
         self.bytes_total = 0
         self.forget_read()
 
     def forget_read(self) -> None:
-        """Discard the pending or finished log read, whose entries are no longer the next ones."""
+        """Discard any pending or completed log read, because its entries are no longer the next to be applied."""
         self.read = None
         self.read_low = 0
 
@@ -58,12 +58,12 @@ class Applying:
 
 
 def has_storage_apply(r: Raft) -> bool:
-    """Return whether `take_storage_apply` would do anything."""
+    """Return whether `take_storage_apply` has any work to do."""
     return r.applying.snapshot_to_load is not None or _may_hand_out(r)
 
 
 def _may_hand_out(r: Raft) -> bool:
-    """Return whether the next committed entries can be handed out, or read from disk, now."""
+    """Return whether the next committed entries are ready to be sent to the apply actor or read from disk."""
     log = r.log
     if log.applying >= log.committed or r.applying.bytes_total >= r.options.applying_bytes_max:
         return False
@@ -72,7 +72,7 @@ def _may_hand_out(r: Raft) -> bool:
 
 
 def take_storage_apply(r: Raft) -> tuple[StorageApply | None, SnapshotMetadata | None]:
-    """Return the apply actor's next entries, and any snapshot that it must load first."""
+    """Return the next entries for the apply actor, along with any snapshot that it must load first."""
     snapshot, r.applying.snapshot_to_load = r.applying.snapshot_to_load, None
     if not _may_hand_out(r):
         return None, snapshot
@@ -95,7 +95,7 @@ def take_storage_apply(r: Raft) -> tuple[StorageApply | None, SnapshotMetadata |
 
 
 def _next_entries(r: Raft) -> Sequence[LogEntry]:
-    """Return the entries to hand out, from memory or disk. The result is empty while a read is pending."""
+    """Return the next entries to apply, from memory or disk. The result is empty while a disk read is pending."""
     log = r.log
     low = log.applying + 1
     answer, r.applying.read = r.applying.read, None
@@ -111,7 +111,7 @@ def _next_entries(r: Raft) -> Sequence[LogEntry]:
 
 
 def handle_log_read(r: Raft, response: LogReadResp) -> None:
-    """Keep the old entries that were read from disk until they are handed to the apply actor."""
+    """Buffer entries that were read from disk until they can be sent to the apply actor."""
     if response.low != r.applying.read_low:
         return
     r.applying.read_low = 0
@@ -128,7 +128,9 @@ def note_applied(r: Raft, index: Index) -> None:
     log = r.log
     if index <= log.applied:
         return
-    assert index <= log.applying, "applied what was never handed out"
+    assert index <= log.applying, (
+        "the applied index is beyond the last entry sent to the apply actor"
+    )
     log.applied = index
     done = 0
     for last_index, bytes_count in r.applying.sizes:
@@ -140,9 +142,9 @@ def note_applied(r: Raft, index: Index) -> None:
 
 
 def resume(r: Raft, state: ApplyState) -> None:
-    """Resume after the last entry that a restarted apply actor still has.
+    """Resume sending entries to a restarted apply actor, starting after the applied index that it reports.
 
-    The membership is not rolled back, and changes up to ``conf_index`` are not applied to it twice.
+    The membership is not rolled back, so membership changes up to ``conf_index`` do not take effect a second time.
     """
     log = r.log
     handed = log.applying
@@ -151,12 +153,12 @@ def resume(r: Raft, state: ApplyState) -> None:
     log.applied = state.applied_index
     log.applying = state.applied_index
     if state.applied_index < log.snapshot_index:
-        # The entries that the store lacks are compacted, so a snapshot covers them.
-        assert r.snapshot is not None, "the log is compacted without a snapshot"
+        # The entries that the store is missing have been compacted out of the log, so it must load a snapshot.
+        assert r.snapshot is not None, "the log was compacted, but there is no snapshot"
         refill.load_or_ask(r, r.snapshot, state.missing_index)
     elif state.applied_index > max(handed, r.conf_index):
-        # The store was loaded from a newer checkpoint. Take its membership, because the changes up to that checkpoint
-        # will never be applied one by one.
+        # The store was loaded from a newer checkpoint. Adopt the checkpoint's membership, because the changes leading
+        # up to it will never be applied individually.
         r.conf_index = state.applied_index
         r.open_changes = [index for index in r.open_changes if index > r.conf_index]
         membership.switch_to(r, state.conf_state)

@@ -1,14 +1,15 @@
-"""Stops a member whose committed entries contradict its leader's.
+"""Takes a member out of consensus if its committed entries conflict with the leader's.
 
-Raft rules this out, unless a member voted after losing state: its disk was rolled back to a copy, and no other
-member noticed (`old_logs`). This member may then have the only copy of acknowledged writes. It has *diverged*: it
-follows no leader, grants no vote and leaves its log unchanged, even after a restart.
+Raft guarantees that committed entries never conflict, unless some member votes after losing state. That can happen if a
+disk is rolled back to an older copy and no other member notices (`old_logs`). The member that detects the conflict may
+have the only copy of some acknowledged writes, so it marks itself as *diverged*. A diverged member does not follow a
+leader, grant votes or modify its log, even after a restart.
 
-Only *committed* entries can contradict each other. The uncommitted entries of a deposed leader cannot.
+Only a conflict between *committed* entries counts as divergence. Uncommitted entries from a deposed leader do not.
 
-Comparing index and term does not detect every case. The leader may have compacted the entries in question, and the
-member that forgot its vote may have elected a second leader for one term. So members store how the last terms began
-(`TermStart`), and a leader sends these records before anything else.
+Comparing indexes and terms does not detect every divergence. The leader may have compacted the affected entries, or a
+member that lost its vote record may have helped elect two leaders in the same term. Members therefore record the start
+of each recent term (`TermStart`), and a leader sends these records before anything else.
 """
 
 from __future__ import annotations
@@ -30,11 +31,11 @@ _TERMS_MAX: Final = 16
 
 
 def contradicts(r: Raft, index: Index, term: Term) -> bool:
-    """Return whether an entry of ``term`` at ``index`` is incompatible with this log's committed entries."""
+    """Return whether an entry with this ``index`` and ``term`` conflicts with the local committed entries."""
     log = r.log
     newest = log.term_at(log.committed) or 0
     if newest <= FOUNDING_TERM:
-        # The log holds only the bootstrap member list, which may be outdated and is not user data.
+        # The log contains only the bootstrap member list. That list is not user data, and it may be outdated.
         return False
     if index > log.committed:
         return term < newest
@@ -43,7 +44,7 @@ def contradicts(r: Raft, index: Index, term: Term) -> bool:
 
 
 def refuses_append(r: Raft, m: Append) -> bool:
-    """Return whether ``m``, which begins at or below the commit index, contradicts a committed entry."""
+    """Return whether an append that starts at or below the commit index conflicts with a committed entry."""
     places = [(m.prev_index, m.prev_term), *((each.index, each.term) for each in m.entries)]
     for index, term in places:
         if index > r.log.committed:
@@ -56,7 +57,7 @@ def refuses_append(r: Raft, m: Append) -> bool:
 
 
 def check_offer(r: Raft, m: InstallSnapshot) -> None:
-    """Mark this member as diverged if the offered snapshot contradicts its committed entries."""
+    """Mark this member as diverged if the offered snapshot conflicts with its committed entries."""
     if contradicts(r, m.snapshot.index, m.snapshot.term):
         diverge(r, m.sender, m.snapshot.index)
     elif m.known is not None:
@@ -64,7 +65,7 @@ def check_offer(r: Raft, m: InstallSnapshot) -> None:
 
 
 def check_terms(r: Raft, leader: NodeID, starts: Sequence[TermStart], commit: Index) -> None:
-    """Mark this member as diverged if the leader's `TermStart` records contradict this log.
+    """Mark this member as diverged if the leader's `TermStart` records conflict with the local log.
 
     ``commit`` is the leader's commit index.
     """
@@ -77,7 +78,7 @@ def check_terms(r: Raft, leader: NodeID, starts: Sequence[TermStart], commit: In
 
 
 def diverge(r: Raft, leader: NodeID, index: Index) -> None:
-    """Stop taking part in consensus, because the leader's log differs at or before ``index``."""
+    """Stop participating in consensus because the leader's log differs at or before ``index``."""
     committed = r.log.committed
     r.say(f"has committed other entries than {leader:x}")
     found = Divergence(leader, min(index, committed), committed)
@@ -88,14 +89,14 @@ def diverge(r: Raft, leader: NodeID, index: Index) -> None:
 
 
 def term_starts(r: Raft) -> tuple[TermStart, ...]:
-    """Return the `TermStart` records of recent terms, including the current term if this member is the leader."""
+    """Return the `TermStart` records for recent terms. On the leader, this includes the current term."""
     stored = r.histories.state.known.terms
     own = r.term_start
     return stored if own is None or own in stored else (*stored, own)
 
 
 def store_terms(r: Raft, starts: Sequence[TermStart], commit: Index) -> None:
-    """Store the leader's `TermStart` records up to ``commit``, the index up to which both logs match."""
+    """Store the leader's `TermStart` records up to ``commit``. The two logs must match up to that index."""
     state = r.histories.state
     stored = state.known.terms
     committed = [each for each in starts if each.index <= commit]

@@ -1,4 +1,4 @@
-"""Electing and replacing leaders: campaigns, votes, check-quorum and leadership transfer."""
+"""Implements leader election, including campaigns, voting, check-quorum and leadership transfer."""
 
 from __future__ import annotations
 
@@ -47,16 +47,17 @@ def may_campaign(r: Raft) -> bool:
         and r.histories.state.divergence is None
         # A member that has just installed a snapshot must wait until the snapshot is durable.
         and r.persistence.snapshot_index == 0
-        # The required quorum is unknown while the log holds an unapplied membership change.
+        # The required quorum is unknown while the log contains an unapplied membership change.
         and not membership.has_unapplied_change(r)
     )
 
 
 def awaits_own_vote(r: Raft) -> bool:
-    """Return whether this candidate's vote for itself is still on its way to the disk.
+    """Return whether this candidate is still waiting for its own vote to be persisted.
 
-    No vote requests have been sent yet. Starting over would queue another write, whose vote would again be obsolete
-    by the time it is durable. With disks slower than the timeout, no leader would ever be elected.
+    No vote requests are sent until the candidate's own vote is durable. Restarting the election before then would queue
+    another write, and that vote would also be obsolete by the time it reached the disk. If writes took longer than the
+    election timeout, no leader would ever be elected.
     """
     return r.role is Role.CANDIDATE and r.node_id not in r.votes
 
@@ -64,31 +65,34 @@ def awaits_own_vote(r: Raft) -> bool:
 def _own_vote_is_durable(r: Raft) -> None:
     """Extend the election timeout by the time that it took to persist this candidate's own vote.
 
-    The other voters' disks may be just as slow. If the timeout expired before any vote could be durable, each election
-    would be overtaken by the next. Likewise, a member does not campaign while a vote that it granted is not durable
-    (`persistence.Persistence.is_state_durable`), because campaigning would withdraw that vote.
+    The other voters' disks may be as slow as this member's. If the timeout expired before they could persist their
+    votes, every election would be superseded by the next one. For the same reason, a member that has granted a vote
+    does not campaign until the vote is durable (`persistence.Persistence.is_state_durable`), since campaigning would
+    withdraw it.
     """
     r.election_elapsed = -r.election_elapsed
 
 
 def _leave_to_better_log(r: Raft) -> None:
-    """Delay the next campaign by one timeout, because another member has a better log.
+    """Delay the next campaign by one election timeout, because another member's log is more up to date.
 
-    The other member may need the vote that this one would give itself by campaigning first. Without pre-vote, two
-    members with different memberships, one of which does not even ask the other, could block each other until their
-    timeouts happened to fall favourably. A log that lacks a committed entry cannot win anyway (Raft §5.4.1).
-    openraft does the same (`smaller_log_timeout`), and it was proposed for etcd's raft (etcd-io/raft#169). With
-    pre-vote (thesis §9.6), only a possible winner raises the term, so a refused pre-vote changes nothing.
+    If this member campaigned first, it would vote for itself, although the member with the more up-to-date log may need
+    that vote. Without pre-vote, two members with different views of the membership, where one does not even request the
+    other's vote, could block each other until their random timeouts happened to expire in the right order. A member
+    that is missing a committed entry cannot win anyway (Raft §5.4.1). openraft uses the same delay
+    (`smaller_log_timeout`), and it has been proposed for etcd's raft (etcd-io/raft#169). With pre-vote (thesis §9.6),
+    only a potential winner increments the term, so a rejected pre-vote has no effect.
 
-    The other member may be down, or may not reach enough voters. A ranking of candidates must not keep the rest
-    from trying (which is why Raft §5.2 has none), so the delay ends with the next campaign or with the term.
+    The delay lasts only until the next campaign or term change, because the member with the more up-to-date log may be
+    down or unable to reach enough voters. Preferring one candidate must not prevent the others from campaigning, which
+    is why Raft §5.2 does not rank candidates.
     """
     if r.leader == 0:
         r.deference = r.options.election_ticks
 
 
 def campaign_by_timeout(r: Raft) -> None:
-    """Start an election because no message from a leader arrived within the timeout (Raft §5.2)."""
+    """Start an election after the election timeout has expired with no message from a leader (Raft §5.2)."""
     if not may_campaign(r):
         return
     if r.is_alone and _commit_own_change(r):
@@ -100,17 +104,19 @@ def campaign_by_timeout(r: Raft) -> None:
 
 
 def _commit_own_change(r: Raft) -> bool:
-    """As the only voter, commit a membership change that is already durable. Return whether there was one.
+    """If this member is the only voter, commit any pending membership change that is already durable.
 
-    Before a crash, this member may have told the new voter that the change is committed. It must therefore not win
-    a term without that voter (`_result`).
+    Return whether a change was committed.
+
+    Before a crash, this member may have told the newly added voter that the change was committed. This member must
+    therefore not win an election without that voter (see `_result`).
     """
     changes = membership.uncommitted_changes(r)
     return bool(changes) and changes[0].index <= r.log.durable and r.log.commit_to(changes[0].index)
 
 
 def _ask_for_pre_votes(r: Raft) -> None:
-    """Find out whether an election could be won, without raising the term (thesis §9.6)."""
+    """Request pre-votes to check whether this member could win, without incrementing the term (thesis §9.6)."""
     r.become_pre_candidate()
     log, known = r.log, old_logs.known(r)
     for voter in r.conf.voters:
@@ -118,14 +124,14 @@ def _ask_for_pre_votes(r: Raft) -> None:
             r.messages.append(
                 PreVote(r.node_id, voter, r.term + 1, log.last_index, log.last_term, known=known)
             )
-    # This member's own pre-vote changes nothing on disk, so it counts at once.
+    # This member's own pre-vote does not have to be persisted, so count it immediately.
     _count_pre_vote(r, r.node_id, is_granted=True)
 
 
 def _ask_for_votes(r: Raft, *, is_transfer: bool) -> None:
-    """Enter the next term as candidate and ask for votes (Raft §5.2)."""
+    """Increment the term, become a candidate and request votes (Raft §5.2)."""
     r.become_candidate()
-    # The member's own vote counts, and the requests are sent, only once the term and the vote are durable. See
+    # Wait until the term and vote are durable before counting this member's own vote or sending any requests. See
     # `persistence`, rules 1 and 2.
     persistence.send_when_durable(r, VoteResp(r.node_id, r.node_id, r.term))
     log, known = r.log, old_logs.known(r)
@@ -141,10 +147,10 @@ def _ask_for_votes(r: Raft, *, is_transfer: bool) -> None:
 
 
 def is_protected_by_lease(r: Raft, m: Vote | PreVote) -> bool:
-    """Return whether to ignore a candidate because the leader was recently in contact (thesis §4.2.3).
+    """Return whether to ignore a candidate because this member recently heard from the leader (thesis §4.2.3).
 
-    This keeps a member that was removed, or cut off for a while, from deposing a healthy leader. The candidate of a
-    leadership transfer is exempt.
+    The leader lease prevents a removed or temporarily partitioned member from deposing a healthy leader. It does not
+    apply to the target of a leadership transfer.
     """
     return (
         r.options.check_quorum
@@ -155,10 +161,10 @@ def is_protected_by_lease(r: Raft, m: Vote | PreVote) -> bool:
 
 
 def handle_vote(r: Raft, m: Vote) -> None:
-    """Grant or refuse a vote. A member votes for at most one candidate per term (Raft §5.2, §5.4.1)."""
+    """Grant or reject a vote request. A member votes for at most one candidate per term (Raft §5.2, §5.4.1)."""
     if not old_logs.hears_candidate(r, m):
         return
-    # A learner also votes if asked, because it may not know yet that it was promoted.
+    # Learners also respond to vote requests, because a learner may not know yet that it has been promoted.
     is_free = r.vote == m.sender or (r.vote == 0 and r.leader == 0)
     is_up_to_date = r.log.is_up_to_date(m.last_index, m.last_term)
     if is_free and is_up_to_date and not r.life.is_mute:
@@ -170,14 +176,18 @@ def handle_vote(r: Raft, m: Vote) -> None:
 
 
 def refuse_vote(r: Raft, m: Vote) -> VoteResp:
-    """Return a refusal of ``m``. If the sender's log is better, let the sender campaign first next time."""
+    """Build a rejection for a vote request.
+
+    If the candidate's log is more up to date, also delay this member's next campaign so that the candidate can try
+    first.
+    """
     if (m.last_term, m.last_index) > (r.log.last_term, r.log.last_index):
         _leave_to_better_log(r)
     return VoteResp(r.node_id, m.sender, r.term, True, *_committed(r), r.life.is_mute)
 
 
 def handle_pre_vote(r: Raft, m: PreVote) -> None:
-    """Answer whether a vote would be granted in the requested term, without promising it (thesis §9.6)."""
+    """Tell a pre-candidate whether it would receive this member's vote, without casting it (thesis §9.6)."""
     if not old_logs.hears_candidate(r, m):
         return
     is_free = m.term > r.term or r.vote == m.sender or (r.vote == 0 and r.leader == 0)
@@ -188,54 +198,56 @@ def handle_pre_vote(r: Raft, m: PreVote) -> None:
 
 
 def refuse_pre_vote(r: Raft, m: PreVote) -> PreVoteResp:
-    """Return the answer that refuses ``m``."""
+    """Build a rejection for a pre-vote request."""
     term = r.term
     if r.life.is_mute:
-        # A recovering member's term may be low. Answer in the candidate's term, or the response would be ignored.
+        # A recovering member's term may be behind. Respond with the candidate's term so that the response is not
+        # ignored.
         term = max(term, m.term - 1)
     return PreVoteResp(r.node_id, m.sender, term, True, *_committed(r), r.life.is_mute)
 
 
 def _committed(r: Raft) -> tuple[Index, Term]:
-    """Return the newest entry known to be committed, for inclusion in a refusal."""
+    """Return the index and term of the last entry known to be committed, to include in a vote rejection."""
     index = r.log.committed
     return index, r.log.term_at(index) or 0
 
 
 def _learn_commit(r: Raft, m: PreVoteResp | VoteResp) -> None:
-    """Adopt the commit index from a rejected vote, if this log has the same entry at that index (Raft §5.3).
+    """Adopt the commit index from a vote rejection if the local log matches at that index (Raft §5.3).
 
-    One of two voters may know that it has been removed, and so must not lead. If its log is longer, the other voter
-    cannot win until it learns that the removal is committed, and there is no leader to tell it. raft-rs solves this
-    in the same way; etcd's raft gets stuck.
+    In a cluster with two voters, one of them may know that it has been removed and must not become leader. If its log
+    is longer, the other voter cannot win until it learns that the removal is committed, but there is no leader to
+    inform it. raft-rs uses the same solution, whereas etcd's raft gets stuck.
     """
     log = r.log
     if r.role is Role.LEADER or m.commit <= log.committed:
         return
     if log.term_at(m.commit) != m.commit_term:
-        # Only a real candidate backs off. A pre-candidate does not raise the term, so it cannot block others.
+        # Back off only after a real vote. A pre-candidate does not increment the term, so it cannot block other
+        # members.
         if isinstance(m, VoteResp):
             _leave_to_better_log(r)
         return
     log.commit_to(m.commit)
     if r.role is not Role.FOLLOWER and membership.has_unapplied_change(r):
-        # The membership has changed, so this campaign asked the wrong quorum.
+        # The membership has changed, so this campaign was based on the wrong set of voters.
         r.become_follower(r.term, 0)
 
 
 def handle_pre_vote_resp(r: Raft, m: PreVoteResp) -> None:
-    """Count an answer to `PreVote`."""
+    """Handle a response to a `PreVote` request."""
     _learn_commit(r, m)
     if r.role is not Role.PRE_CANDIDATE:
         return
     _note_recovering(r, m)
-    # Ignore answers to an earlier pre-vote.
+    # Ignore responses from an earlier pre-vote round.
     if m.rejected or m.term == r.term + 1:
         _count_pre_vote(r, m.sender, is_granted=not m.rejected)
 
 
 def _count_pre_vote(r: Raft, voter: NodeID, *, is_granted: bool) -> None:
-    """Count one pre-vote. If it decides the outcome, campaign or give up."""
+    """Record a pre-vote. Once the outcome is decided, either start the election or revert to follower."""
     r.votes.setdefault(voter, is_granted)
     result = _result(r)
     if result is VoteResult.WON:
@@ -245,7 +257,7 @@ def _count_pre_vote(r: Raft, voter: NodeID, *, is_granted: bool) -> None:
 
 
 def handle_vote_resp(r: Raft, m: VoteResp) -> None:
-    """Count a response to `Vote`, and become leader on a majority (Raft §5.2)."""
+    """Handle a response to a `Vote` request, and become leader if a majority has granted its vote (Raft §5.2)."""
     _learn_commit(r, m)
     if r.role is not Role.CANDIDATE:
         return
@@ -261,20 +273,20 @@ def handle_vote_resp(r: Raft, m: VoteResp) -> None:
 
 
 def _note_recovering(r: Raft, m: PreVoteResp | VoteResp) -> None:
-    """Record that a voter refused its vote because its log is still recovering."""
+    """Remember the voter if it rejected the request because it is still recovering."""
     if m.is_mute:
         r.answers.recovering_voter = m.sender
 
 
 def _result(r: Raft) -> VoteResult:
-    """Return the outcome of the votes so far."""
+    """Return the election result based on the votes received so far."""
     if r.answers.recovering_voter and recovery.may_lead_alone(r):
-        # The other voter's response may arrive before this member's vote is durable.
+        # The other voter's response may arrive before this member's own vote has been persisted.
         return VoteResult.WON if r.votes.get(r.node_id) else VoteResult.PENDING
     result = quorum.vote_result(r.conf.voters, r.votes)
     if result is VoteResult.WON:
-        # If a pending removal would leave two voters, require the votes of both. Otherwise the one that did not vote
-        # might know that the removal is committed, and later win the same term alone.
+        # If a pending removal would leave two voters, require votes from both. Otherwise, the one that did not vote
+        # might already know that the removal is committed, and later win the same term on its own.
         pair = membership.future_pair(r)
         if any(not r.votes.get(each) and each != r.answers.recovering_voter for each in pair):
             return VoteResult.PENDING
@@ -282,34 +294,36 @@ def _result(r: Raft) -> VoteResult:
 
 
 def _lead(r: Raft) -> None:
-    """Become leader, and append an empty entry whose commit also commits all earlier ones (Raft §5.4.2, §8)."""
+    """Become leader and append an empty entry in order to commit all earlier entries (Raft §5.4.2, §8)."""
     r.become_leader()
     r.open_changes = [entry.index for entry in membership.uncommitted_changes(r)]
-    # Start no automatic transfer for one election timeout, so that every peer can report its fitness first.
+    # Delay automatic leadership transfers for one election timeout, so that every peer can first report whether it is
+    # fit to lead.
     r.fitness.next_try = r.fitness.now + r.options.election_ticks
     r.fitness.probe_index = 0
     proposal.append_entries(r, ((EntryType.NORMAL, b""),))
     r.term_start = TermStart(r.term, r.log.last_index, r.options.history_id)
     r.old_logs.record_index = r.log.last_index
-    # The membership must not change until the new empty entry is committed (thesis §4.1, and its correction). Any
-    # earlier entry may be an unapplied change.
+    # Block membership changes until the new empty entry is committed, because any earlier entry could be an unapplied
+    # membership change (thesis §4.1 and its correction).
     r.pending_conf_index = r.log.last_index
 
 
-# --- staying and leaving ------------------------------------------------------------------------
+# --- check-quorum and leadership transfer -------------------------------------------------------
 
 
 def tick_leader_period(r: Raft) -> None:
     """Run the leader's periodic tasks once per election timeout.
 
-    These check the quorum, repeat snapshot offers, and abort an unfinished leadership transfer.
+    The leader checks that it still has a quorum, resends snapshot offers, and aborts any unfinished leadership
+    transfer.
     """
     replication.offer_snapshots_again(r)
     refill.offer(r)
     log_hold.review(r)
     old_logs.record_acknowledged(r)
     if r.options.check_quorum and not _hears_quorum(r):
-        # Clients are better served by "no leader" than by a leader that cannot commit (thesis
+        # Step down, because a "no leader" error is more useful to clients than a leader that cannot commit (thesis
         # §6.2).
         r.say("hears no quorum")
         r.become_follower(r.term, 0)
@@ -322,7 +336,8 @@ def tick_leader_period(r: Raft) -> None:
 def _hears_quorum(r: Raft) -> bool:
     """Return whether a quorum of voters has responded since the last call.
 
-    A majority that can admit a recovering voter is also sufficient.
+    If a recovering voter has responded, a majority of the remaining voters is sufficient, because they can admit that
+    voter.
     """
     counting = {r.node_id}
     recovering = 0
@@ -332,12 +347,12 @@ def _hears_quorum(r: Raft) -> bool:
         elif progress.recent_active and not progress.is_learner:
             recovering = peer
         progress.recent_active = False
-    # A recovering log is admitted by a majority of the other voters (`recovery.admission`).
+    # Admitting a recovering voter requires only a majority of the other voters (`recovery.admission`).
     return quorum.has_majority([each for each in r.conf.voters if each != recovering], counting)
 
 
 def request_transfer(r: Raft, target: NodeID) -> None:
-    """Hand leadership to ``target``, or pass the request on to the leader."""
+    """Transfer leadership to ``target``, or forward the request if this member is not the leader."""
     if r.is_leader:
         _start_transfer(r, target, is_chosen=target != 0)
     elif r.leader:
@@ -345,13 +360,13 @@ def request_transfer(r: Raft, target: NodeID) -> None:
 
 
 def handle_forward_transfer(r: Raft, m: ForwardTransfer) -> None:
-    """Handle a transfer request that another member has forwarded."""
+    """Handle a leadership transfer request forwarded by another member."""
     if r.is_leader:
         _start_transfer(r, m.transferee, is_chosen=m.transferee != 0)
 
 
 def _start_transfer(r: Raft, target: NodeID, *, is_chosen: bool = False) -> None:
-    """Stop taking proposals, bring ``target`` up to date and make it campaign (thesis §3.10)."""
+    """Stop accepting proposals, bring ``target`` up to date, and tell it to campaign (thesis §3.10)."""
     target = target or _best_successor(r)
     progress = r.progress.get(target)
     if progress is None or progress.is_learner or target == r.transferee:
@@ -359,32 +374,35 @@ def _start_transfer(r: Raft, target: NodeID, *, is_chosen: bool = False) -> None
     r.say(f"hands over to {target:x}")
     r.transferee = target
     r.preference.is_transferee_chosen = is_chosen
-    # The transfer has one election timeout from now.
+    # Allow one full election timeout for the transfer to complete.
     r.election_elapsed = 0
     replication.send_timeout_now_if_ready(r)
 
 
 def _best_successor(r: Raft) -> NodeID:
-    """Return the best active voter by fitness, then priority, then match index; 0 if there is none."""
+    """Return the best active voter, ranked by fitness, priority and match index, or 0 if there is none."""
     candidates = [
         (progress.is_fit, priority.of_peer(r, progress), progress.match_index, -peer)
         for peer, progress in r.progress.items()
-        # A quorum check resets `recent_active`, so also consider peers whose priority shows that they keep up.
+        # Each quorum check resets `recent_active`, so also consider peers with a nonzero priority, which indicates that
+        # they are keeping up.
         if (progress.recent_active or priority.of_peer(r, progress)) and not progress.is_learner
     ]
     return -max(candidates)[3] if candidates else 0
 
 
 def hand_over_if_due(r: Raft) -> None:
-    """Transfer leadership if this leader is unfit (`fitness`) or a fit voter has a higher `priority`.
+    """Transfer leadership if this member is unfit to lead or an eligible voter has a higher priority.
 
-    Proposals are refused during a transfer. A leader therefore starts none in its first election timeout, and waits
-    two timeouts between attempts.
+    See `fitness` and `priority`.
+
+    Proposals are rejected during a transfer. To limit the disruption, a leader does not start a transfer during its
+    first election timeout, and waits two election timeouts between attempts.
     """
     target = _due_successor(r)
     if not target:
         if r.log.committed >= r.fitness.probe_index:
-            # The result of this probe would be out of date at the next attempt.
+            # Discard the probe result, since it would be stale by the next transfer attempt.
             r.fitness.probe_index = 0
         return
     if not _has_majority_synced(r):
@@ -401,7 +419,7 @@ def hand_over_if_due(r: Raft) -> None:
 
 
 def _due_successor(r: Raft) -> NodeID:
-    """Return the voter that should lead instead of this leader; 0 if there is none."""
+    """Return the voter to which leadership should be transferred now, or 0 if there is none."""
     if r.transferee or r.fitness.now < r.fitness.next_try:
         return 0
     target = _best_successor(r)
@@ -412,9 +430,10 @@ def _due_successor(r: Raft) -> NodeID:
 
 
 def _has_majority_synced(r: Raft) -> bool:
-    """Return whether a majority has working disks, which an election needs. An empty entry is used as a probe.
+    """Return whether a majority of voters have working disks, as required for an election.
 
-    The probe is needed because a member cannot detect a stalled disk until it has something to write.
+    A member cannot detect a stalled disk until it has something to write, so the leader appends an empty entry as a
+    probe.
     """
     own = r.fitness
     if not own.probe_index:
@@ -424,14 +443,15 @@ def _has_majority_synced(r: Raft) -> bool:
         return False
     own.probe_index = 0
     if own.now - own.probed_at > r.options.unstable_ticks_max:
-        # The probe was slow, so the other disks were stalled too. Wait, because this leader's disk may also recover.
+        # The probe was slow to commit, so the other members' disks must have stalled too. Postpone the transfer in case
+        # this leader's disk recovers as well.
         own.next_try = own.now + 2 * r.options.election_ticks
         return False
     return True
 
 
 def handle_timeout_now(r: Raft, m: TimeoutNow) -> None:
-    """Campaign at once, on behalf of the leader (thesis §3.10)."""
+    """Start an election immediately at the leader's request (thesis §3.10)."""
     if r.role is Role.FOLLOWER and m.sender != r.node_id and may_campaign(r):
         _ask_for_votes(r, is_transfer=True)
         if m.is_chosen:

@@ -1,27 +1,28 @@
-"""Decides whether this member is fit to lead, beyond what consensus requires.
+"""Decides whether this member is fit to lead, based on health checks beyond those that Raft requires.
 
-Consensus needs only a quorum of disks, so a leader whose own disk or state machine has stalled can still commit through
-its followers. But its clients get no answers, and unsynced entries fill its memory indefinitely. A member that is not
-fit to lead therefore
+Consensus requires only a quorum of working disks, so a leader whose own disk or state machine has stalled can still
+commit entries through its followers. However, its clients receive no responses, and unsynced entries accumulate in its
+memory without limit. A member that is unfit to lead therefore behaves as follows:
 
-* as leader, transfers leadership if another voter is fit and a majority's disks work (`election.hand_over_if_due`),
-* as follower, skips its first elections so that another member can win, and
-* reports that it is unfit in every heartbeat response, so that leadership is not transferred to it.
+* As leader, it transfers leadership if another voter is fit and a majority of voters have working disks
+  (`election.hand_over_if_due`).
+* As a follower, it skips its first chances to campaign so that another member can win.
+* It reports that it is unfit in every heartbeat response, so that leadership is not transferred to it.
 
-A leader never steps down merely because it is unfit: if no member is fit, it continues as well as it can.
-`priority` chooses among the fit members.
+A leader never steps down just because it is unfit. If no member is fit, the leader continues on a best-effort basis.
+The `priority` module chooses among the members that are fit.
 
-For example, take ``unstable_ticks_max`` = 500 and a tick of 20 ms. If fdatasync takes 1 s, a write waits for at most 2
-s (100 ticks), and the member is fit. If fdatasync hangs, the oldest write exceeds the limit after 500 ticks, and the
-leader transfers leadership. It stays unfit until 3 x 500 ticks have passed without a stall.
+For example, suppose that ``unstable_ticks_max`` is 500 and a tick is 20 ms. If fdatasync takes 1 s, a write waits at
+most 2 s (100 ticks), so the member is fit. If fdatasync hangs, the oldest write exceeds the limit after 500 ticks and
+the leader transfers leadership. The member then remains unfit until 3 x 500 ticks have passed without a stall.
 
-Fitness depends on whether the apply and wal actors respond, which the raft actor reports through `RawNode.set_fit`, and
-on:
+Fitness depends on whether the apply and wal actors are responsive, as reported by the raft actor through
+`RawNode.set_fit`. It also depends on:
 
-* the unsynced writes: their size, their number, and the age of the oldest,
+* the number and total size of unsynced writes, and the age of the oldest one,
 * whether too many committed entries have remained unapplied for an election timeout.
 
-Fitness must never affect what is committed, who may vote, or who receives a vote.
+Fitness must never affect which entries are committed, which members may vote, or how they vote.
 """
 
 from __future__ import annotations
@@ -33,18 +34,19 @@ if TYPE_CHECKING:
     from zetcd.common.scalars import Index, Ticks
     from zetcd.core.raft.raft import Raft
 
-#: After a stall, a member stays unfit for this multiple of `unstable_ticks_max`. Otherwise a disk that stalls
-#: intermittently would move leadership back and forth.
+#: After a disk stall, a member remains unfit for this multiple of `unstable_ticks_max`. This prevents leadership from
+#: flapping when a disk stalls intermittently.
 _RECOVERY_FACTOR: Final = 3
-#: Number of election timeouts for which an unfit member leaves the election to the others.
+#: Number of election timeouts during which an unfit member does not campaign, so that another member can win.
 _HELD_BACK_MAX: Final = 2
 
 
 class Fitness:
-    """The measurements that decide whether this member is fit to lead.
+    """The measurements used to determine whether this member is fit to lead.
 
     Invariants:
-        * ``writes`` is sorted by number and by tick, and holds no write that was confirmed by the last tick.
+        * ``writes`` is sorted by both write number and tick, and contains only writes that were still unconfirmed at
+          the last tick.
     """
 
     __slots__ = (
@@ -62,28 +64,29 @@ class Fitness:
     )
 
     def __init__(self) -> None:
-        #: Ticks since the start.
+        #: Number of ticks since startup.
         self.now: Ticks = 0
-        #: Whether the node's other actors respond.
+        #: Whether the node's other actors are responsive.
         self.is_able = True
-        #: The pending writes as (write number, tick when sent to the wal actor), with at most one item per tick.
+        #: The pending writes, as (write number, tick when sent to the wal actor) pairs. At most one pair is stored per
+        #: tick.
         self.writes: deque[tuple[int, Ticks]] = deque()
-        #: Number of writes that the wal actor had confirmed at the last tick.
+        #: Number of writes confirmed by the wal actor as of the last tick.
         self.confirmed_count = 0
-        #: Whether the last confirmed write took more than half an election timeout. That alone does not cause a
-        #: leadership transfer.
+        #: Whether the most recently confirmed write took more than half an election timeout. A slow write alone does
+        #: not trigger a leadership transfer.
         self.was_write_slow = False
-        #: The tick until which the member counts as unfit after a disk stall.
+        #: The tick until which the member is considered unfit after a disk stall.
         self.unfit_until: Ticks = 0
-        #: The number of ticks for which too many entries have been waiting to be applied.
+        #: Number of ticks for which the backlog of unapplied entries has exceeded its limit.
         self.lagging_ticks: Ticks = 0
         #: The earliest tick at which a leader may try to transfer leadership.
         self.next_try: Ticks = 0
         #: Index of the empty entry that must commit before a leadership transfer, or 0 if there is none.
         self.probe_index: Index = 0
-        #: The tick at which that entry was appended.
+        #: The tick at which the entry at ``probe_index`` was appended.
         self.probed_at: Ticks = 0
-        #: Number of elections left to other members since the last contact with a leader.
+        #: Number of campaigns that this member has skipped since it last heard from a leader.
         self.held_back = 0
 
     def check(self) -> None:
@@ -95,7 +98,7 @@ class Fitness:
 
 
 def tick(r: Raft) -> None:
-    """Advance by one tick, and decide whether this member is fit."""
+    """Advance by one tick and update this member's fitness measurements."""
     fitness, disk = r.fitness, r.persistence
     fitness.now += 1
     writes = fitness.writes
@@ -116,13 +119,13 @@ def tick(r: Raft) -> None:
 
 
 def unstable_ticks(r: Raft) -> Ticks:
-    """Return how long the oldest pending write has been waiting for this member's disk."""
+    """Return the number of ticks for which the oldest pending write has been waiting to be persisted."""
     writes = r.fitness.writes
     return r.fitness.now - writes[0][1] if writes else 0
 
 
 def is_storage_stalled(r: Raft) -> bool:
-    """Whether the backlog of this member's disk exceeds its limit in bytes, writes or time."""
+    """Return whether this member's pending disk writes exceed the limit on their size, number or age."""
     options, disk = r.options, r.persistence
     return (
         r.log.unstable_bytes > options.unstable_bytes_max
@@ -132,12 +135,12 @@ def is_storage_stalled(r: Raft) -> bool:
 
 
 def is_fit(r: Raft) -> bool:
-    """Whether this member could do a leader's work."""
+    """Return whether this member is fit to become leader."""
     return r.fitness.now >= r.fitness.unfit_until and _is_fit_apart_from_disk(r)
 
 
 def may_keep_leading(r: Raft) -> bool:
-    """Whether this leader may stay leader. Unlike `is_fit`, this ignores a disk stall that has ended."""
+    """Return whether this member may remain leader. Unlike `is_fit`, this ignores past disk stalls."""
     return not is_storage_stalled(r) and _is_fit_apart_from_disk(r)
 
 
@@ -152,7 +155,7 @@ def _is_fit_apart_from_disk(r: Raft) -> bool:
 
 
 def reason(r: Raft) -> str:
-    """Return why the raft core considers this member unfit to lead, or "" if it has no reason."""
+    """Return the reason why the Raft core considers this member unfit to lead, or "" if there is none."""
     if r.applying.wanted_snapshot:
         return "it has no store, and waits for a snapshot"
     if r.fitness.now < r.fitness.unfit_until:
@@ -165,7 +168,7 @@ def reason(r: Raft) -> str:
 
 
 def holds_back(r: Raft) -> bool:
-    """Return whether this unfit member should skip the election that is due. Call this once per election."""
+    """Return whether to skip this campaign because the member is unfit. Call this once per election timeout."""
     if is_fit(r) or r.is_alone or r.fitness.held_back >= _HELD_BACK_MAX:
         return False
     r.fitness.held_back += 1

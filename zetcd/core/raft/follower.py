@@ -1,4 +1,4 @@
-"""How a follower handles its leader's messages: it appends, commits and installs snapshots."""
+"""Handles the leader's messages on a follower by appending entries, committing and installing snapshots."""
 
 from __future__ import annotations
 
@@ -25,16 +25,18 @@ if TYPE_CHECKING:
 
 
 def _acknowledge_leader(r: Raft, m: Append | Heartbeat | InstallSnapshot) -> None:
-    """Follow the sender, which leads this term. If this member is a candidate, it has lost (Raft §5.2)."""
-    # Two leaders in one term would mean that consensus is broken, for example because a member's data directory was
-    # copied. Continuing could only spread the damage.
-    assert r.role is not Role.LEADER, f"{m.sender:x} also leads term {m.term}"
+    """Accept the sender as the leader of this term. A candidate reverts to follower (Raft §5.2)."""
+    # Two leaders in the same term mean that consensus is broken, for example because a member's data directory was
+    # copied. Continuing would only spread the damage.
+    assert r.role is not Role.LEADER, (
+        f"member {m.sender:x} also claims to be the leader of term {m.term}"
+    )
     r.become_follower(m.term, m.sender)
     r.election_elapsed = 0
 
 
 def _take_known(r: Raft, leader: NodeID, known: KnownLogs, commit: Index) -> bool:
-    """Merge the leader's `KnownLogs`. Return False if they show that this member has diverged."""
+    """Merge the leader's `KnownLogs` record, and return False if it shows that this member has diverged."""
     divergence.check_terms(r, leader, known.terms, commit)
     if r.histories.state.divergence is not None:
         return False
@@ -43,7 +45,7 @@ def _take_known(r: Raft, leader: NodeID, known: KnownLogs, commit: Index) -> boo
 
 
 def handle_append(r: Raft, m: Append) -> None:
-    """Append the leader's entries, or reject them with a hint of where the logs may match (Raft §5.3)."""
+    """Append the leader's entries, or reject them with a hint about where the logs may match (Raft §5.3)."""
     if m.known is not None and not _take_known(r, m.sender, m.known, m.commit):
         return
     _acknowledge_leader(r, m)
@@ -51,11 +53,12 @@ def handle_append(r: Raft, m: Append) -> None:
     options = r.options
     backlog_max = options.unstable_bytes_max + UNSYNCED_WINDOWS * options.inflight_bytes_max
     if log.unstable_bytes > backlog_max:
-        # Drop the message if too much is unsynced. Flow control alone is not enough, because each new leader starts
-        # with an empty window. Send no rejection, which would make the leader resend everything at once.
+        # Drop the message if too much data is waiting to be synced. Flow control alone cannot prevent this, because
+        # each new leader starts with an empty inflight window. Do not send a rejection, or the leader would immediately
+        # resend everything.
         return
     if m.prev_index < log.committed:
-        # The message is old, because the logs already match up to the commit index.
+        # This message is stale, since the logs are already known to match up to the commit index.
         if not divergence.refuses_append(r, m):
             _accept(r, m, log.committed)
         return
@@ -63,7 +66,7 @@ def handle_append(r: Raft, m: Append) -> None:
     if last_new is None:
         if divergence.refuses_append(r, m):
             return
-        # Hint at the last entry that could match, so that the leader skips the whole term.
+        # Report the last entry that could match, so that the leader can skip an entire term at a time.
         hint_index, hint_term = log.find_conflict_by_term(m.prev_index, m.prev_term)
         refusal = AppendResp(
             r.node_id, m.sender, r.term, m.prev_index, rejected=True,
@@ -78,10 +81,10 @@ def handle_append(r: Raft, m: Append) -> None:
 
 
 def _accept(r: Raft, m: Append, index: Index) -> None:
-    """Acknowledge the log up to ``index`` once it is durable. A mere commit update is not acknowledged.
+    """Acknowledge entries up to ``index`` once they are durable, unless ``m`` only updates the commit index.
 
-    A recovering member reports its progress in `HeartbeatResp` instead, because an acknowledgement would count
-    towards the quorum.
+    A recovering member does not acknowledge entries, because its acknowledgments would count toward the quorum. It
+    reports its progress in `HeartbeatResp` instead.
     """
     index = max(index, r.answers.admitted_index)
     if not m.is_news and not r.life.is_mute:
@@ -98,15 +101,16 @@ def handle_heartbeat(r: Raft, m: Heartbeat) -> None:
     if m.commit > r.log.last_index and not r.life.is_mute:
         old_logs.note_lost_entries(r, m.commit)
     if r.life.is_mute:
-        # Ignore the heartbeat's commit index, which is based on this member's lost log. `Append` will supply it.
+        # Ignore the heartbeat's commit index, because it is based on the log that this member lost. An `Append` will
+        # provide the correct one.
         _answer_mutely(r, m)
         return
     r.log.commit_to(m.commit)
     r.read_only.has_heard_leader = True
     if m.known is not None:
         divergence.store_terms(r, m.known.terms, m.commit)
-    # Report how far the log matches even if that part is not durable yet. Otherwise a new leader would stop sending
-    # until the entries are synced and acknowledged.
+    # Report the last matching index even if it is not durable yet. Otherwise, a new leader would stop sending entries
+    # until the earlier ones were synced and acknowledged.
     agreed_index = r.log.agreed if r.log.agreed > r.log.durable else 0
     log_id = 0
     if recovery.is_taken_for_recovering(r, m):
@@ -129,7 +133,7 @@ def handle_heartbeat(r: Raft, m: Heartbeat) -> None:
 
 
 def _answer_mutely(r: Raft, m: Heartbeat) -> None:
-    """Answer a heartbeat as a recovering member: report progress, but confirm no read."""
+    """Respond to a heartbeat while recovering, reporting progress without confirming any reads."""
     if not m.admits_logs and not recovery.follow_without_admission(r, m):
         return
     answer = HeartbeatResp(
@@ -149,7 +153,7 @@ def _answer_mutely(r: Raft, m: Heartbeat) -> None:
 def handle_install_snapshot(r: Raft, m: InstallSnapshot) -> None:
     """Replace the log with a snapshot, unless the log already contains its entries (Raft §7).
 
-    The snapshot's file must already be durable on this member.
+    The snapshot file must already be durable on this member.
     """
     divergence.check_offer(r, m)
     if r.histories.state.divergence is not None:
@@ -170,19 +174,19 @@ def handle_install_snapshot(r: Raft, m: InstallSnapshot) -> None:
 
 
 def refuse_snapshot(r: Raft, offer: InstallSnapshot) -> None:
-    """Tell the leader that its snapshot could not be fetched, or is damaged. It may have a newer one."""
+    """Notify the leader that its snapshot is damaged or could not be fetched. The leader may have a newer one."""
     if r.leader == offer.sender:
         r.messages.append(SnapshotFailed(r.node_id, r.leader, r.term, offer.snapshot.index))
 
 
 def needs_snapshot(r: Raft, snapshot: SnapshotMetadata) -> bool:
-    """Return whether ``snapshot`` must be installed, because the log lacks the entries that it covers."""
+    """Return whether ``snapshot`` must be installed because it covers entries that are missing from the log."""
     log = r.log
     return snapshot.index > log.committed and log.term_at(snapshot.index) != snapshot.term
 
 
 def _restore(r: Raft, m: InstallSnapshot) -> None:
-    """Replace the log, the membership and the state machine with the snapshot."""
+    """Restore the log, membership and state machine from a snapshot."""
     snapshot = m.snapshot
     r.log.restore(snapshot)
     r.persistence.snapshot = snapshot

@@ -1,4 +1,4 @@
-"""The leader's heartbeats, which maintain its leadership and never wait for a disk."""
+"""Sends the heartbeats that maintain leadership. Heartbeats never wait for disk I/O."""
 
 from __future__ import annotations
 
@@ -14,7 +14,7 @@ if TYPE_CHECKING:
 
 
 def broadcast_heartbeat(r: Raft) -> None:
-    """Send every peer a heartbeat, which also repeats the ReadIndex round under way."""
+    """Send a heartbeat to every peer. This also retransmits any ReadIndex round that is in progress."""
     divergence.store_terms(r, divergence.term_starts(r), r.log.committed)
     known = old_logs.known(r)
     for peer in r.progress:
@@ -22,7 +22,7 @@ def broadcast_heartbeat(r: Raft) -> None:
 
 
 def send_heartbeat(r: Raft, peer: NodeID, known: KnownLogs | None = None) -> None:
-    """Send one heartbeat."""
+    """Send a heartbeat to a single peer."""
     progress = r.progress[peer]
     # Cap the commit index at the peer's match index, because a heartbeat may overtake the entries.
     commit = min(progress.match_index, r.log.committed)

@@ -1,26 +1,27 @@
-"""Keeps histories apart, so that no Raft message passes from one history to another.
+"""Prevents Raft messages from being exchanged between members with different cluster histories.
 
-Raft assumes that logs with an equal index and term are equal. That holds only within one *history*, which is everything
-that follows from one bootstrap, restore, import or forced new cluster. Two histories can have the same cluster id and
-member ids.
+Raft assumes that if two logs have an entry with the same index and term, they are identical up to that entry. This is
+true only within one *history*, meaning the sequence of changes that starts when a cluster is bootstrapped, restored,
+imported or forcibly recreated. Different histories can have the same cluster id and member ids.
 
-The stamp
-    Every message names the id of its sender's history, or the sender's log id while the history has none.
-    A message with the receiver's own history id is handled. Any other waits until the two have exchanged a
-    `Greeting`, and is handled only if `_is_same_history`. Versions 0.1.0 and 0.2.0 stamp nothing. They are
-    accepted only if they are in the member list.
+Message stamps
+    Every message is stamped with the sender's history id, or with its log id if the history has no id yet. If the stamp
+    matches the receiver's history id, the message is processed. Otherwise, it is held until the two members have
+    exchanged a `Greeting`, and is processed only if `_is_same_history` returns True. Versions 0.1.0 and 0.2.0 do not
+    stamp their messages, so these are accepted only if the sender is in the member list.
 
-The id
-    A leader chooses it when *every* member has answered in its term with a log id, and lists those logs in it.
-    That is milliseconds after a founding, or after the last member of an older cluster was upgraded. The others
-    take the id from a greeting. Until then a history is known by the logs of its founders.
+Assigning the history id
+    The leader assigns the history id once *every* member has responded with a log id in the current term, and records
+    those log ids in the history. This happens within milliseconds of bootstrapping a cluster or upgrading the last
+    member of an older one. The other members learn the id from a greeting. Until the id is assigned, a history is
+    identified by its founders' log ids.
 
 Conflicts
-    Members of different histories ignore each other. But if a member's history was bootstrapped empty while an older
-    history lists that member, the bootstrap was probably an accident, and the member stops (`must_stop`). A member with
-    an empty log that learns of such an older history does not bootstrap.
+    Members with different histories normally ignore each other. However, if a member bootstrapped an empty cluster
+    while still listed as a member in an older history, the bootstrap was probably accidental, so the member stops
+    (`must_stop`). If a member discovers such an older history while its log is still empty, it does not bootstrap.
 
-docs/decisions/0112-history-id.md has the reasons and the limits.
+See docs/decisions/0112-history-id.md for the rationale and limitations.
 """
 
 from __future__ import annotations
@@ -53,16 +54,17 @@ if TYPE_CHECKING:
 
 T = TypeVar("T")
 
-#: Message types that carry no stamp, because they have their own rules or never leave the member.
+#: Message types that are not stamped with a history id, because they follow their own rules or are internal to the
+#: member.
 UNSTAMPED: Final = frozenset({FounderQuery, FounderAnswer, Greeting, StorageAppendResp})
-#: Limit on the number of remembered senders. It exceeds the size of any cluster.
+#: Maximum number of senders to track. The limit is larger than any real cluster.
 _SENDERS_MAX: Final = 64
-#: A foreign member is forgotten after this many election timeouts of silence.
+#: Number of election timeouts without a message after which a member from another history is no longer tracked.
 _FOREIGN_TIMEOUTS: Final = 10
 
 
 class Foreign:
-    """A member of another history that has recently sent messages to this member."""
+    """A member from a different cluster history that has recently contacted this member."""
 
     __slots__ = ("first_tick", "greeting", "last_tick")
 
@@ -73,7 +75,7 @@ class Foreign:
 
 
 class Histories:
-    """This member's history, and the histories that other senders have reported."""
+    """Tracks this member's cluster history and the histories reported by other members."""
 
     __slots__ = (
         "accepted",
@@ -88,20 +90,24 @@ class Histories:
     )
 
     def __init__(self, options: RaftOptions, start: RaftStart) -> None:
-        """Load the stored history. If version 0.2.0 bootstrapped it, identify it by the founders' log ids."""
+        """Load the stored cluster history.
+
+        A history that was bootstrapped by version 0.2.0 is identified by its founders' log ids.
+        """
         state, life, node_id = start.history, start.life, options.node_id
         if life.founders and not state.history.logs:
             logs = _founding_logs(node_id, life)
             state = replace(state, history=replace(state.history, logs=logs))
-        #: This member's history state, which is persisted like the vote.
+        #: This member's history state. It is persisted in the same way as the vote.
         self.state = state
         self.id = state.history.id
-        #: The id that outgoing messages carry. It is the history id, or the log id until the history has one.
+        #: The id stamped on outgoing messages. This is the history id, or the log id if no history id has been assigned
+        #: yet.
         self.stamp = (self.id or life.id or node_id) if options.history_id else 0
-        #: The greetings of senders that were confirmed to share this history, although their stamp differs.
+        #: Greetings from senders that use a different stamp but have been confirmed to share this member's history.
         self.accepted: dict[NodeID, Greeting] = {}
         self.foreign: dict[NodeID, Foreign] = {}
-        #: The newest message of each sender whose greeting is awaited.
+        #: The latest message from each sender whose greeting has not arrived yet.
         self.held: dict[NodeID, StampedMessage] = {}
         self.next_greeting: dict[NodeID, Ticks] = {}
         #: The log id of each peer that has responded in this term. The leader needs them to assign a history id.
@@ -110,7 +116,7 @@ class Histories:
 
 
 def tick(r: Raft) -> None:
-    """Forget foreign members that have fallen silent."""
+    """Advance by one tick, and stop tracking members from other histories that are no longer sending messages."""
     known = r.histories
     known.now += 1
     if known.foreign:
@@ -119,7 +125,10 @@ def tick(r: Raft) -> None:
 
 
 def is_empty(r: Raft) -> bool:
-    """Return whether this log is new and has at most the bootstrap entries, and so belongs to no history yet."""
+    """Return whether this member's log is new and does not belong to any history yet.
+
+    Such a log contains at most the bootstrap entries.
+    """
     return (
         r.life.is_mute
         and r.log.last_term <= FOUNDING_TERM
@@ -130,7 +139,7 @@ def is_empty(r: Raft) -> bool:
 
 
 def must_stop(r: Raft) -> bool:
-    """Return whether this member bootstrapped an empty cluster although it still belongs to an older one."""
+    """Return whether this member bootstrapped an empty cluster while still belonging to an older one."""
     state = r.histories.state
     is_founded = state.history.origin is HistoryOrigin.FOUNDED
     return state.older is not None and is_founded and not is_empty(r)
@@ -140,7 +149,7 @@ def must_stop(r: Raft) -> bool:
 
 
 def stamped(r: Raft, messages: list[PeerMessage]) -> tuple[PeerMessage, ...]:
-    """Return ``messages`` with this member's stamp, ready to be sent."""
+    """Return ``messages`` stamped with this member's history id or log id, ready to be sent."""
     stamp = r.histories.stamp
     if not stamp:
         return tuple(messages)
@@ -154,9 +163,9 @@ def stamped(r: Raft, messages: list[PeerMessage]) -> tuple[PeerMessage, ...]:
 
 
 def admits(r: Raft, m: StampedMessage) -> bool:
-    """Return whether ``m`` comes from this history, and from a log that is not superseded.
+    """Return whether the sender of ``m`` shares this member's history and its log has not been superseded.
 
-    If the sender's history is unknown, hold the message and ask for a greeting.
+    If the sender's history is unknown, hold the message and request a greeting.
     """
     known = r.histories
     stamp = m.stamp
@@ -184,9 +193,10 @@ def _is_known(r: Raft, sender: NodeID, stamp: int) -> bool:
 
 
 def _note_admitted(r: Raft, m: StampedMessage) -> None:
-    """Update the history state for an accepted message.
+    """Update the cluster history state after accepting a message.
 
-    A member with an empty log adopts its leader's history, and a leader records the sender's log id.
+    If this member's log is empty, it adopts the leader's history. If this member is the leader, it records the sender's
+    log id.
     """
     known = r.histories
     if isinstance(m, (Append, Heartbeat, InstallSnapshot)):
@@ -218,7 +228,7 @@ def _remember(table: dict[NodeID, T], sender: NodeID, value: T) -> None:
 
 
 def greeting_for(r: Raft, peer: NodeID, *, wants_answer: bool = False) -> Greeting:
-    """Return the greeting that describes this member's history to ``peer``."""
+    """Build a greeting that describes this member's history to ``peer``."""
     return Greeting(
         r.node_id,
         peer,
@@ -239,7 +249,7 @@ def _lists(r: Raft, peer: NodeID) -> bool:
 
 
 def handle_greeting(r: Raft, theirs: Greeting) -> StampedMessage | None:
-    """Determine whether the sender shares this history. If so, return its message that was waiting for this check."""
+    """Check whether the sender shares this member's history. If so, return any message held for that sender."""
     known, sender = r.histories, theirs.sender
     held = known.held.pop(sender, None)
     own = greeting_for(r, sender)
@@ -261,13 +271,13 @@ def handle_greeting(r: Raft, theirs: Greeting) -> StampedMessage | None:
             old_logs.learn(r, theirs.known)
     if theirs.wants_answer:
         r.messages.append(greeting_for(r, sender))
-    # Drop the held message if the sender has replaced its log since sending it.
+    # Drop the deferred message if the sender's log has been replaced since the message was sent.
     is_theirs = held is not None and held.stamp in (theirs.history.id, theirs.log_id)
     return held if is_theirs else None
 
 
 def _is_same_history(one: Greeting, other: Greeting) -> bool:
-    """Return whether two members may exchange raft messages. Both reach the same result."""
+    """Return whether two members may exchange Raft messages. The result is the same on both members."""
     first, second = one.history, other.history
     if first.id and second.id:
         return first.id == second.id
@@ -276,12 +286,12 @@ def _is_same_history(one: Greeting, other: Greeting) -> bool:
     if _awaits_founders(one) or _awaits_founders(other):
         return not first.id and not second.id and first.digest == second.digest
     if (first.id and _has_log(second, other)) or (second.id and _has_log(first, one)):
-        # One member founded a history without an id. The other history has an id and does not list that founder's log,
-        # so the two are different.
+        # One member is a founder of a history that has no id yet. The other history has an id but does not include that
+        # founder's log, so the histories must be different.
         return False
     if first.logs and second.logs:
         return _share_a_log(first, second)
-    # A log that an old version created does not identify its history, so fall back on the member lists.
+    # Logs created by older versions do not identify their history, so fall back to checking the member lists.
     return all(each.lists_receiver or _is_unknown(each.history) for each in (one, other))
 
 
@@ -299,14 +309,14 @@ def _awaits_founders(member: Greeting) -> bool:
 
 
 def _is_unknown(history: History) -> bool:
-    """Return whether a history was started by an old version and has no id yet."""
+    """Return whether a history was started by an older zetcd version and has not been assigned an id yet."""
     return not history.id and history.origin is HistoryOrigin.UPGRADED
 
 
 def _is_renamed(own: Greeting, theirs: Greeting) -> bool:
-    """Return whether a later leader has given this history another id.
+    """Return whether a later leader has assigned a different id to this member's history.
 
-    This happens only if a leader chose an id and was lost before any other member had stored it.
+    A history gets a second id only if the leader that assigned the first one failed before any other member stored it.
     """
     first, second = own.history, theirs.history
     return (
@@ -319,17 +329,18 @@ def _is_renamed(own: Greeting, theirs: Greeting) -> bool:
 
 
 def greeting_of_old_version(r: Raft, sender: NodeID) -> Greeting:
-    """Build a greeting on behalf of a sender of version 0.1.0 or 0.2.0, which cannot send one."""
+    """Build a substitute greeting for a sender running 0.1.0 or 0.2.0, since those versions do not send one."""
     return Greeting(sender, r.node_id, 0, History(), 0, has_begun=True, lists_receiver=True)
 
 
 def meet_old_version(r: Raft, sender: NodeID) -> bool:
-    """Return whether to accept a sender whose version is too old to report its history."""
+    """Return whether to accept messages from a sender whose zetcd version does not report a cluster history."""
     theirs = greeting_of_old_version(r, sender)
     if is_empty(r):
         _note_older(r, theirs)
         return True
-    # Also accept it if this member is not in its own member list yet, because that list is then outdated.
+    # Also accept the sender if this member does not appear in its own member list yet, because the list must then be
+    # outdated.
     if _is_unknown(r.histories.state.history) or _lists(r, sender) or not _lists(r, r.node_id):
         return True
     meet_foreign(r, theirs)
@@ -339,13 +350,13 @@ def meet_old_version(r: Raft, sender: NodeID) -> bool:
 def may_remove(r: Raft, theirs: Greeting | None) -> bool:
     """Return whether to trust a report that this member was removed.
 
-    ``theirs`` is the sender's greeting, or None if its version sends none.
+    ``theirs`` is the sender's greeting, or None if the sender's version does not support greetings.
     """
     if theirs is None or _is_same_history(greeting_for(r, theirs.sender), theirs):
         return True
     own, other = r.histories.state.history, theirs.history
     if _is_unknown(own) or (not own.id and _share_a_log(own, other)):
-        # The sender's history may have received its id after the removal.
+        # The sender's history may have been assigned its id after this member was removed.
         return True
     return other.origin is HistoryOrigin.FORCED and other.parent == own.id
 
@@ -354,9 +365,10 @@ def may_remove(r: Raft, theirs: Greeting | None) -> bool:
 
 
 def meet_foreign(r: Raft, theirs: Greeting) -> None:
-    """Record a member of another history.
+    """Record that the sender belongs to a different cluster history.
 
-    If this member's history was bootstrapped by accident, record that the other is older (see `must_stop`).
+    If this member appears to have bootstrapped by accident, also record the sender's history as the older one (see
+    `must_stop`).
     """
     known, sender = r.histories, theirs.sender
     known.accepted.pop(sender, None)
@@ -376,15 +388,15 @@ def meet_foreign(r: Raft, theirs: Greeting) -> None:
 
 
 def _is_surely_no_member(r: Raft, foreign: Foreign) -> bool:
-    """Return whether the member list is current enough to rule out that the sender was added recently."""
+    """Return whether the member list is recent enough to be sure that the sender is not a newly added member."""
     has_waited = foreign.last_tick - foreign.first_tick >= r.options.election_ticks
     return has_waited and r.is_leader and max(r.conf_index, r.pending_conf_index) <= r.log.applied
 
 
 def _note_older(r: Raft, theirs: Greeting) -> None:
-    """Stop a member with an empty log from bootstrapping when an older history exists.
+    """Prevent a member with an empty log from bootstrapping if an older cluster history exists.
 
-    This is unnecessary if the sender is one of the founders, because it will refuse the unknown log anyway.
+    No action is needed if the sender is one of the founders, because it will reject this member's unknown log anyway.
     """
     if not r.leader and theirs.sender not in r.conf.voters:
         _yield_to(r, theirs)
@@ -398,7 +410,7 @@ def _yield_to(r: Raft, theirs: Greeting) -> None:
         r.say(f"is listed by the history of {theirs.sender:x}")
 
 
-# --- beginning and naming -----------------------------------------------------------------------
+# --- starting a history and assigning its id ----------------------------------------------------
 
 
 def _founding_logs(node_id: NodeID, life: Life) -> tuple[tuple[NodeID, int], ...]:
@@ -406,7 +418,7 @@ def _founding_logs(node_id: NodeID, life: Life) -> tuple[tuple[NodeID, int], ...
 
 
 def found(r: Raft) -> None:
-    """Begin a history with the founders that have just accepted this log."""
+    """Start a new history with the founders that have just accepted this member's log."""
     history = r.histories.state.history
     if not r.life.restored_revision:
         history = History(origin=HistoryOrigin.FOUNDED)
@@ -415,7 +427,10 @@ def found(r: Raft) -> None:
 
 
 def name_if_all_have_answered(r: Raft) -> None:
-    """As leader, assign the history id once all members have responded, which proves that none has another id."""
+    """On the leader, assign the history id once all members have responded.
+
+    Their responses prove that no member already has a different id.
+    """
     known = r.histories
     if not known.stamp or not all(known.answers.get(peer) for peer in r.progress):
         return
@@ -432,7 +447,7 @@ def name_if_all_have_answered(r: Raft) -> None:
 
 
 def _enter(r: Raft, history: History) -> None:
-    """Join ``history``."""
+    """Adopt ``history`` as this member's cluster history."""
     known = r.histories
     state = known.state
     older = state.older if must_stop(r) else None

@@ -1,4 +1,4 @@
-"""Computes how many ticks have no work, so that an idle member's actor can sleep through them."""
+"""Computes how many ticks an idle member's raft actor can sleep before it has work to do."""
 
 from __future__ import annotations
 
@@ -10,7 +10,7 @@ if TYPE_CHECKING:
 
 
 def idle_ticks(r: Raft) -> Ticks:
-    """Return how many upcoming ticks need no heartbeat or election, or 0 if any work is in progress."""
+    """Return how many ticks can pass before a heartbeat or election is due, or 0 if any work is in progress."""
     if not _is_idle(r):
         return 0
     options = r.options
@@ -18,7 +18,7 @@ def idle_ticks(r: Raft) -> Ticks:
         until_heartbeat = options.heartbeat_ticks - r.heartbeat_elapsed
         due = min(until_heartbeat, options.election_ticks - r.election_elapsed)
     else:
-        # A follower is normally woken earlier, by the next heartbeat.
+        # On a follower, the next heartbeat normally arrives before this deadline.
         due = min(options.heartbeat_ticks + 2, r.election_timeout - r.election_elapsed)
     return max(0, due - 1)
 

@@ -1,4 +1,4 @@
-"""The window of `Append` messages that one peer has not answered yet."""
+"""Tracks the window of `Append` messages that a peer has not acknowledged yet."""
 
 from __future__ import annotations
 
@@ -8,21 +8,21 @@ from typing import TYPE_CHECKING, Final
 if TYPE_CHECKING:
     from zetcd.common.scalars import Index
 
-#: Limit on a peer's unsynced bytes, as a multiple of the window size.
+#: Maximum number of bytes that a peer may have waiting to be synced, as a multiple of the window size.
 UNSYNCED_WINDOWS: Final = 2
 
 
 class Inflights:
-    """A first-in first-out window, bounded in messages and in bytes.
+    """A FIFO window of in-flight messages, limited by both message count and total size.
 
-    A message leaves the window when the peer has received it. Its bytes still count against a larger limit until the
-    peer has synced it, which bounds the memory use of a peer whose disk stalls.
+    A message leaves the window once the peer has received it, but its size counts against a second, larger limit until
+    the peer has synced it. This limits the memory usage of a peer whose disk has stalled.
 
     Invariants:
-        * The indexes ascend strictly.
-        * ``bytes_total`` is the sum of the bytes in the window.
-        * There are never more than ``messages_max`` messages. ``bytes_max`` may be exceeded by the
-          last message only, so that an entry larger than the window can be sent at all.
+        * The indexes are strictly increasing.
+        * ``bytes_total`` is the total size of the messages in the window.
+        * The window never contains more than ``messages_max`` messages. Only the last message may take the total over
+          ``bytes_max``, so that an entry larger than the window can still be sent.
     """
 
     __slots__ = (
@@ -40,19 +40,20 @@ class Inflights:
         self.messages_max = messages_max
         self.bytes_max = bytes_max
         self.bytes_total = 0
-        #: (last index of the message, its bytes), oldest first.
+        #: The last index and size in bytes of each in-flight message, oldest first.
         self._window: deque[tuple[Index, int]] = deque()
-        #: Messages that the peer has received but not synced, as (last index, bytes). An item may cover several.
+        #: Messages that the peer has received but not synced, as (last index, bytes). One item may cover several
+        #: messages.
         self._received: deque[tuple[Index, int]] = deque()
         self._received_bytes = 0
 
     def __len__(self) -> int:
-        """Return the number of unanswered messages."""
+        """Return the number of messages in flight."""
         return len(self._window)
 
     @property
     def is_full(self) -> bool:
-        """Whether the window is full, so that sending must wait for a response."""
+        """Whether the window is full, in which case no more appends may be sent until the peer responds."""
         return (
             len(self._window) >= self.messages_max
             or self.bytes_total >= self.bytes_max
@@ -60,18 +61,20 @@ class Inflights:
         )
 
     def oldest(self) -> tuple[Index, int]:
-        """Return the last index and the bytes of the oldest message. The window must not be empty."""
+        """Return the last index and size of the oldest in-flight message. The window must not be empty."""
         return self._window[0]
 
     def add(self, last_index: Index, bytes_count: int) -> None:
-        """Note that a message whose entries end with ``last_index`` was sent."""
-        assert not self.is_full, "sent past a full window"
-        assert not self._window or self._window[-1][0] < last_index, "indexes must ascend"
+        """Record that a message with entries up to ``last_index`` was sent."""
+        assert not self.is_full, "a message was sent while the inflight window was full"
+        assert not self._window or self._window[-1][0] < last_index, (
+            "inflight indexes must be strictly increasing"
+        )
         self._window.append((last_index, bytes_count))
         self.bytes_total += bytes_count
 
     def note_received(self, index: Index) -> None:
-        """Note that the peer holds the entries up to ``index`` in memory."""
+        """Record that the peer has received the entries up to ``index``, although they may not be durable yet."""
         window, last_index, bytes_count = self._window, 0, 0
         while window and window[0][0] <= index:
             last_index, count = window.popleft()
@@ -82,7 +85,7 @@ class Inflights:
             self.bytes_total -= bytes_count
 
     def free_le(self, index: Index) -> None:
-        """Drop the messages whose entries all lie at or below ``index``."""
+        """Release all messages whose last index is less than or equal to ``index``."""
         window, received = self._window, self._received
         while received and received[0][0] <= index:
             self._received_bytes -= received.popleft()[1]
@@ -98,7 +101,7 @@ class Inflights:
         """Assert the invariants."""
         held = [*self._received, *self._window]
         indexes = [index for index, _ in held]
-        assert indexes == sorted(set(indexes)), "indexes must ascend"
+        assert indexes == sorted(set(indexes)), "inflight indexes must be strictly increasing"
         assert self.bytes_total == sum(count for _, count in self._window)
         assert self._received_bytes == sum(count for _, count in self._received)
         assert len(self._window) <= self.messages_max

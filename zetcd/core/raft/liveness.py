@@ -1,17 +1,19 @@
-"""Decides whether this node's wal and apply actors are working, from how long they have been silent.
+"""Detects unresponsive wal and apply actors, based on the time since their last message.
 
-Raft runs in its own process, so it can be healthy while the wal or apply actor is dead, stopped by a signal, or stuck.
-Any message from them shows that they are alive. An actor that has been silent for a while is probed. Only one probe is
-outstanding at a time, so that probes do not pile up for a stopped process.
+The raft actor runs in its own process, so it can be healthy while the wal or apply actor is dead, stuck or stopped by a
+signal. Any message from an actor shows that it is alive. If none arrives for a while, the raft actor sends a probe.
+Only one probe is outstanding at a time, so that probes do not pile up for a stopped process.
 
-* The apply actor never waits for a disk, so it counts as stuck after an election timeout of silence. While its process
-  is busy, as in the commit of a large deletion, it gets as much time as the wal actor.
-* The wal actor waits for fdatasync. A slow disk is no reason to transfer leadership, because a leader commits through
-  its followers. So this actor counts as stuck after an election timeout only if the caller finds that its process is
-  stopped or gone. Otherwise it gets twice the time that a write may wait for the disk. (`fitness` already times pending
-  writes. This check covers a wal actor that is stuck without one.)
+* The apply actor never waits for the disk, so it is considered stuck after one election timeout without a message. If
+  its process is busy, for example committing a large deletion, it is given as much time as the wal actor.
+* The wal actor blocks in fdatasync. A slow disk does not justify a leadership transfer, because a leader can commit
+  through its followers. The wal actor is therefore considered stuck after one election timeout only if the caller finds
+  that its process has been stopped or has exited. Otherwise, its timeout is twice the maximum time that a write may
+  wait for the disk. (`fitness` already monitors pending writes. This check covers a wal actor that gets stuck with no
+  write pending.)
 
-Time is counted in this process's ticks, so a pause of the raft actor is not mistaken for the others' silence.
+Time is measured in the raft actor's own ticks, so a pause in the raft actor does not make the other actors appear
+unresponsive.
 
 Liveness must never be used to decide what is durable or applied.
 """
@@ -25,27 +27,27 @@ from zetcd.common.scalars import Ticks
 
 
 class Silence:
-    """Tracks how long a neighbouring actor has been silent.
+    """Tracks the time since the last message from another actor.
 
-    Invariant: at most one probe is unanswered.
+    Invariant: at most one probe is outstanding.
     """
 
     __slots__ = ("_ask_ticks", "is_asked", "ticks")
 
     def __init__(self, ask_ticks: Ticks) -> None:
-        """Start with no silence recorded. The actor is probed after ``ask_ticks`` without a message."""
+        """Create a tracker that requests a probe after ``ask_ticks`` ticks without a message."""
         self._ask_ticks = ask_ticks
-        #: Ticks since the neighbour was last heard from.
+        #: Number of ticks since the last message from the monitored actor.
         self.ticks: Ticks = 0
         self.is_asked = False
 
     def heard(self) -> None:
-        """Record a message from the neighbour."""
+        """Record that a message was received from the monitored actor."""
         self.ticks = 0
         self.is_asked = False
 
     def restarted(self) -> None:
-        """Record that the neighbour was restarted. The new process has not been probed or heard from yet."""
+        """Record that the monitored actor has restarted. The new process has not been probed or heard from yet."""
         self.is_asked = False
 
     def tick(self) -> bool:
@@ -57,21 +59,21 @@ class Silence:
 
 
 class Questions(NamedTuple):
-    """Which actors to probe."""
+    """Indicates which actors are due to be probed."""
 
     wal: bool
     apply: bool
 
 
 class Liveness:
-    """Tracks how long the wal and apply actors have been silent, and whether that makes the member unfit."""
+    """Tracks whether the wal and apply actors are responsive enough for this member to lead."""
 
     def __init__(self, *, silence_ticks_max: Ticks, unstable_ticks_max: Ticks) -> None:
-        """Start as if both actors had just responded.
+        """Initialize the tracker as if the wal and apply actors had both just responded.
 
         Args:
-            silence_ticks_max: an election timeout.
-            unstable_ticks_max: how long a write may wait for the disk.
+            silence_ticks_max: the election timeout, in ticks.
+            unstable_ticks_max: the maximum number of ticks that a write may wait for the disk.
         """
         ask_ticks = max(1, silence_ticks_max // 4)
         self._silence_ticks_max = silence_ticks_max
@@ -80,17 +82,18 @@ class Liveness:
         self.apply = Silence(ask_ticks)
 
     def tick(self) -> Questions:
-        """Let one tick pass."""
+        """Advance by one tick and return which actors should be probed."""
         return Questions(self.wal.tick(), self.apply.tick())
 
     def unfit_reason(
         self, is_wal_stopped: Callable[[], bool], is_apply_busy: Callable[[], bool] = bool
     ) -> str:
-        """Return why this member is unfit to lead; empty if it is fit.
+        """Return the reason why this member is unfit to lead, or "" if it is fit.
 
         Args:
-            is_wal_stopped: returns whether the wal actor is stopped or gone; called only if it is silent.
-            is_apply_busy: returns whether the apply actor is working; called only if it is silent.
+            is_wal_stopped: returns whether the wal process has been stopped or has exited. Called only if that actor is
+                unresponsive.
+            is_apply_busy: returns whether the apply process is busy. Called only if that actor is unresponsive.
         """
         if self.apply.ticks >= self._silence_ticks_max and (
             self.apply.ticks >= self._wal_ticks_max or not is_apply_busy()

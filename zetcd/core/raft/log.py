@@ -1,19 +1,19 @@
-"""The replicated log as one member sees it: terms, cursors, newest entries.
+"""Maintains a member's view of the replicated log, including its terms, cursors and most recent entries.
 
-The cursors, in ascending order and shown for the case in which they all differ::
+The following diagram shows the log's cursors in ascending order, assuming that they are all different::
 
       snapshot_index   compacted up to here
-            │   applied     reported by apply
-            │      │   applying    handed to apply
-            │      │      │   committed   on a quorum
+            │   applied     reported by the apply actor
+            │      │   applying    sent to the apply actor
+            │      │      │   committed   persisted by a quorum
             │      │      │       │            last_index
     ────────┴──────┴──────┴───────┴────────────────┤
             .......[tail: entries in memory        ]
                                 ▲       ▲
-                             durable  handed       synced by wal / sent to wal
+                             durable  handed       synced by / sent to the wal actor
 
-``durable`` and ``committed`` are independent. While a member's disk is still busy, a leader can commit through its
-followers' disks, and a follower can apply what the leader has committed.
+``durable`` and ``committed`` advance independently. While its own disk is still busy, a leader can commit entries that
+its followers have persisted, and a follower can apply entries that the leader has committed.
 """
 
 from __future__ import annotations
@@ -32,14 +32,15 @@ if TYPE_CHECKING:
 
 
 class RaftLog:
-    """The log of one member.
+    """A member's Raft log.
 
     Invariants:
         * ``snapshot_index <= committed <= last_index``; ``durable <= handed <= last_index``.
         * Committed entries are never truncated (Raft §5.3, Leader Append-Only and Log Matching).
-        * ``applied <= applying <= committed``, except just after a restart: the store may hold entries
-          that this disk has lost; they come back from the leader and are not handed out again.
-        * The tail holds every entry after ``min(durable, committed)`` written since the start.
+        * ``applied <= applying <= committed``, except just after a restart, when the store may reflect entries that the
+          local log has lost. The leader resends those entries, but they are not applied again.
+        * The in-memory tail contains every entry after ``min(durable, committed)`` that has been appended since
+          startup.
     """
 
     __slots__ = (
@@ -63,12 +64,14 @@ class RaftLog:
 
     def __init__(self, start: RaftStart, *, tail_bytes_max: int) -> None:
         """Build the log from the state that was recovered from disk."""
-        #: The last compacted index, or 0 if nothing is compacted.
+        #: The index of the last compacted entry, or 0 if the log has never been compacted.
         self.snapshot_index: Index = start.snapshot.index
         self.snapshot_term: Term = start.snapshot.term
         if start.first_index:
             # The log still has entries from before the snapshot.
-            assert start.first_index <= start.snapshot.index + 1, "the log has a gap"
+            assert start.first_index <= start.snapshot.index + 1, (
+                "there is a gap between the snapshot and the first log entry"
+            )
             self.snapshot_index = start.first_index - 1
             self.snapshot_term = start.previous_term
         self.last_index: Index = start.last_index
@@ -77,9 +80,9 @@ class RaftLog:
         if self.last_index > self.snapshot_index:
             self.last_term = self._runs.term_at(self.last_index)
         self.tail = LogTail(start.tail, next_index=start.last_index + 1)
-        #: Size of the tail above which durable, committed entries are evicted from memory.
+        #: When the in-memory tail exceeds this size, entries that are both durable and committed are evicted.
         self.tail_bytes_max = tail_bytes_max
-        #: The last index that was handed to the wal actor.
+        #: The index of the last entry sent to the wal actor.
         self.handed: Index = start.last_index
         #: Size of the entries that have not been sent to the wal actor yet.
         self.unhanded_bytes = 0
@@ -88,25 +91,28 @@ class RaftLog:
         self.committed: Index = self._initial_commit(start)
         self.applying: Index = start.applied_index
         if start.applied_index < self.snapshot_index:
-            # The entries that the store lacks are compacted, so the snapshot is loaded first.
+            # The entries that the store is missing have been compacted out of the log, so the snapshot must be loaded
+            # first.
             self.applying = start.snapshot.index
         self.applied: Index = start.applied_index
-        #: Index up to which a follower's log matches the leader's, whether durable or not; 0 if unknown.
+        #: The index up to which this follower's log matches the leader's, including entries that are not durable yet,
+        #: or 0 if unknown.
         self.agreed: Index = 0
-        #: Size of the entries after ``durable``.
+        #: Total size of the entries that have not been persisted yet (those after ``durable``).
         self.unstable_bytes = 0
-        #: Size of the in-memory entries after ``committed``.
+        #: Total size of the uncommitted entries in memory.
         self.uncommitted_bytes = self._tail_bytes_after(self.committed)
         self.trim()
 
     def _initial_commit(self, start: RaftStart) -> Index:
-        """Return the highest index known to be committed, from the stored commit index or the applied index.
+        """Derive the initial commit index from the persisted commit index and the applied index.
 
-        The commit index is written only together with other data, so the applied index may be higher. The store may
-        also be ahead of the log, or disagree with it: the disk can hold an old entry whose replacement was applied but
-        never written. So the applied index counts only if its term matches.
+        The commit index is persisted only along with other data, so the applied index may be higher. However, the store
+        may be ahead of the log or conflict with it. For example, the log may still contain an old entry whose
+        replacement was applied but never written to disk. The applied index is therefore used only if its term matches
+        the log.
         """
-        # A snapshot holds only what is committed.
+        # A snapshot covers only committed entries.
         commit = min(max(start.hard_state.commit, start.snapshot.index), self.last_index)
         if self.term_at(start.applied_index) == start.applied_term:
             commit = max(commit, start.applied_index)
@@ -116,11 +122,11 @@ class RaftLog:
 
     @property
     def first_index(self) -> Index:
-        """The first index that is not compacted (``last_index + 1`` for an empty log)."""
+        """The first index that has not been compacted, or ``last_index + 1`` if the log is empty."""
         return self.snapshot_index + 1
 
     def term_at(self, index: Index) -> Term | None:
-        """Return the term at ``index``; None if the index is compacted or past the end of the log."""
+        """Return the term of the entry at ``index``, or None if it is compacted or beyond the end of the log."""
         if index == self.last_index:
             return self.last_term
         if index > self.last_index or index < self.snapshot_index:
@@ -130,20 +136,20 @@ class RaftLog:
         return self._runs.term_at(index)
 
     def is_up_to_date(self, last_index: Index, last_term: Term) -> bool:
-        """Return whether a log with this last entry is at least as up to date as this log (Raft §5.4.1)."""
+        """Return whether a log that ends with the given entry is at least as up to date as this one (Raft §5.4.1)."""
         if last_term != self.last_term:
             return last_term > self.last_term
         return last_index >= self.last_index
 
     def find_conflict_by_term(self, index: Index, term: Term) -> tuple[Index, Term]:
-        """Return the last position at or before ``index`` whose term is at most ``term``.
+        """Find the last entry at or before ``index`` whose term is at most ``term``.
 
-        Both leader and follower use this after a rejected append, to skip a whole term at a time (Raft §5.3). No entry
-        after that position can match a log that has ``term`` at ``index``.
+        After a rejected append, both the leader and the follower use this method to skip an entire term at a time (Raft
+        §5.3). No entry after the returned one can match a log whose entry at ``index`` has the given ``term``.
 
         Returns:
-            The position and its term. The snapshot's position, if everything after it is excluded:
-            nothing is known before it. ``(index, 0)`` if ``index`` is compacted.
+            The entry's index and term. If no entry after the snapshot qualifies, the snapshot's index and term are
+            returned, because earlier terms are unknown. If ``index`` has been compacted, the result is ``(index, 0)``.
         """
         index = min(index, self.last_index)
         if index <= self.snapshot_index:
@@ -152,11 +158,11 @@ class RaftLog:
         return index, self.term_at(index) or 0
 
     def agrees_with(self, entries: Sequence[LogEntry]) -> bool:
-        """Return whether each of ``entries``, read from disk some time ago, is still in the log."""
+        """Return whether ``entries``, which were read from disk earlier, are all still in the log."""
         return all(self.term_at(entry.index) == entry.term for entry in entries)
 
     def take_unhanded(self) -> tuple[LogEntry, ...]:
-        """Return the entries that have not been handed to the wal actor, and mark them as handed."""
+        """Return the entries that have not been sent to the wal actor yet, and mark them as sent."""
         self.unhanded_bytes = 0
         if self.handed == self.last_index:
             return ()
@@ -164,13 +170,15 @@ class RaftLog:
         self.handed = self.last_index
         return entries
 
-    # --- growing and shrinking ------------------------------------------------------------------
+    # --- appending, truncating and compacting ---------------------------------------------------
 
     def append(self, entries: Sequence[LogEntry]) -> None:
-        """Add ``entries`` at the end of the log."""
+        """Append ``entries`` to the log."""
         if not entries:
             return
-        assert entries[0].index == self.last_index + 1, "entries must follow the log"
+        assert entries[0].index == self.last_index + 1, (
+            "appended entries must immediately follow the last log entry"
+        )
         bytes_count = entries_bytes(entries)
         self.tail.append(entries, bytes_count)
         self.unhanded_bytes += bytes_count
@@ -186,13 +194,14 @@ class RaftLog:
     def try_merge(
         self, prev_index: Index, prev_term: Term, entries: Sequence[LogEntry]
     ) -> Index | None:
-        """Make the log agree with a leader's ``entries`` after ``prev_index`` (Raft §5.3).
+        """Merge the leader's ``entries`` into the log after ``prev_index`` (Raft §5.3).
 
-        Existing entries are removed only if they *conflict*, because a delayed, shorter message must not remove entries
-        that newer messages added.
+        Existing entries are removed only if they *conflict* with the new ones. This prevents a delayed message with
+        fewer entries from removing entries that a newer message added.
 
         Returns:
-            The last index that now agrees with the leader, None if ``prev_index`` does not match.
+            The last index that is now known to match the leader's log, or None if the logs do not match at
+            ``prev_index``.
         """
         if self.term_at(prev_index) != prev_term:
             return None
@@ -209,7 +218,7 @@ class RaftLog:
         return last_new
 
     def _truncate_from(self, index: Index) -> None:
-        """Remove ``index`` and everything after it, which a newer leader has replaced."""
+        """Remove the entries from ``index`` onward, because a newer leader has replaced them."""
         assert index > self.committed, f"entry {index} is committed and cannot be replaced"
         last_term = self.term_at(index - 1)
         assert last_term is not None
@@ -217,16 +226,16 @@ class RaftLog:
         self._runs.truncate_from(index)
         self.last_index = index - 1
         self.last_term = last_term
-        # The replacement entries count as durable only after their own write. The wal actor handles messages in order,
-        # and the response to an older write is recognised by its term.
+        # The replacement entries are not durable until their own write completes. The wal actor processes messages in
+        # order, and a response to an older write can be recognized by its term.
         self.handed = min(self.handed, self.last_index)
         self.durable = min(self.durable, self.last_index)
         self.unstable_bytes = self._tail_bytes_after(self.durable)
         self.uncommitted_bytes = self._tail_bytes_after(self.committed)
 
     def restore(self, snapshot: SnapshotMetadata) -> None:
-        """Replace the whole log by ``snapshot``."""
-        assert snapshot.index > self.committed, "a snapshot must not undo what is committed"
+        """Replace the entire log with ``snapshot``."""
+        assert snapshot.index > self.committed, "a snapshot must not roll back committed entries"
         self.durable = min(self.durable, self.committed)
         self.snapshot_index = snapshot.index
         self.snapshot_term = snapshot.term
@@ -241,7 +250,7 @@ class RaftLog:
         self.uncommitted_bytes = 0
 
     def compact(self, index: Index) -> Index:
-        """Discard the log up to ``index``, but only entries that are both applied and durable.
+        """Compact the log up to ``index``, discarding only entries that are both applied and durable.
 
         Returns:
             The new ``snapshot_index``.
@@ -267,7 +276,7 @@ class RaftLog:
             self.tail.trim(limit, through=min(self.durable, self.committed))
 
     def _tail_bytes_after(self, index: Index) -> int:
-        """Return the bytes of the entries in memory after ``index``."""
+        """Return the total size of the in-memory entries after ``index``."""
         tail = self.tail
         low = min(max(index + 1, tail.first_index), tail.next_index)
         return entries_bytes(tail.slice(low, tail.next_index))
@@ -275,10 +284,10 @@ class RaftLog:
     # --- cursors --------------------------------------------------------------------------------
 
     def commit_to(self, index: Index) -> bool:
-        """Move ``committed`` up to ``index``; return whether it moved."""
+        """Advance the commit index to ``index``, and return whether it changed."""
         if index <= self.committed:
             return False
-        assert index <= self.last_index, "cannot commit what is not in the log"
+        assert index <= self.last_index, "cannot commit beyond the end of the log"
         tail = self.tail
         low = min(max(self.committed + 1, tail.first_index), index + 1)
         if low <= index:
@@ -288,10 +297,10 @@ class RaftLog:
         return True
 
     def note_durable(self, index: Index, term: Term) -> bool:
-        """Note that this member's disk has everything up to ``index``, whose term is ``term``.
+        """Record that the local log is durable up to the entry with the given ``index`` and ``term``.
 
         Returns:
-            Whether ``durable`` moved; it does not if the entry has been replaced meanwhile.
+            Whether ``durable`` advanced. It does not advance if the entry has since been replaced.
         """
         if index <= self.durable or self.term_at(index) != term:
             return False
@@ -315,10 +324,14 @@ class RaftLog:
         runs.check()
         assert bool(runs.firsts) == (self.last_index > self.snapshot_index)
         if runs.firsts:
-            assert runs.firsts[0] == self.first_index, "term runs must begin where the log does"
+            assert runs.firsts[0] == self.first_index, (
+                "the first term run must start at the log's first index"
+            )
             assert runs.firsts[-1] <= self.last_index
             assert runs.terms[0] >= self.snapshot_term
             assert runs.terms[-1] == self.last_term
         for entry in self.tail.slice(self.tail.first_index, self.tail.next_index):
-            assert entry.term == self.term_at(entry.index), "tail and term runs disagree"
+            assert entry.term == self.term_at(entry.index), (
+                "the term of an in-memory entry does not match the term runs"
+            )
         self.tail.check()

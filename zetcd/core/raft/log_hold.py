@@ -1,16 +1,16 @@
-"""Decides how much log a leader retains for peers that are catching up from a snapshot.
+"""Decides which log entries a leader retains for peers that are catching up from a snapshot.
 
-A snapshot is useful only together with the entries after it. If a newer checkpoint released those entries during
-the transfer, the receiver would need that checkpoint too, and under load it would never catch up::
+A peer that receives a snapshot also needs the entries that follow it. If a newer checkpoint caused those entries to be
+deleted during the transfer, the peer would need that checkpoint too, and under load it would never catch up::
 
     index      102            694          900
     ───────────┬──────────────┬────────────┤
-               │              └ newest checkpoint: the log up to here could go ...
-               └ the peer is being sent this one: ... but it stays, from here on, until the peer has caught up
+               │              └ latest checkpoint: entries up to here would normally be deleted
+               └ checkpoint being sent: entries after it are retained until the peer has caught up
 
-The log is held from the offer until the peer has caught up, or has been silent for ten election timeouts. The bytes
-that are held are bounded by the wal actor (``[snapshot] log-held-bytes-max``): a peer that is slow, or that cannot take
-the snapshot, must not fill the disk of the leader.
+Entries are retained from the time the snapshot is offered until the peer has caught up or has been unresponsive for ten
+election timeouts. The wal actor limits their total size (``[snapshot] log-held-bytes-max``), so that a peer that is
+slow or cannot accept the snapshot does not fill up the leader's disk.
 """
 
 from __future__ import annotations
@@ -23,7 +23,7 @@ if TYPE_CHECKING:
 
 
 def release_index(r: Raft) -> Index:
-    """Return the highest index that a snapshot covers and no peer still needs. The log can be deleted up to it."""
+    """Return the index up to which entries can be deleted because a snapshot covers them and no peer needs them."""
     if r.snapshot is None:
         return 0
     held = [each.held_index for each in r.progress.values() if each.held_index]
@@ -31,7 +31,7 @@ def release_index(r: Raft) -> Index:
 
 
 def review(r: Raft) -> None:
-    """Stop retaining log for peers that no longer need it.
+    """Stop retaining log entries for peers that no longer need them.
 
     Call this once per election timeout, before the quorum check.
     """

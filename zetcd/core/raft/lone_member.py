@@ -1,7 +1,8 @@
-"""Builds the entries that reduce a cluster to one member, after the others are permanently lost.
+"""Builds the log entries that reduce a cluster to a single member after the others are permanently lost.
 
-No quorum approves these entries. They are written as if this member had won a new term and committed its whole log,
-because the last entries may have been acknowledged to clients, and no other member is left to confirm that.
+These entries are not approved by a quorum. They are written as if this member had won an election in a new term and
+committed its entire log. The whole log is committed because its last entries may have been acknowledged to clients, and
+no other member remains to confirm whether they were.
 """
 
 from __future__ import annotations
@@ -32,7 +33,7 @@ def conf_after(conf: ConfState, entries: Iterable[LogEntry]) -> ConfState:
 
 
 def others(conf: ConfState, node_id: NodeID) -> tuple[NodeID, ...]:
-    """Return the members other than ``node_id``, sorted."""
+    """Return the sorted ids of all members except ``node_id``."""
     return tuple(each for each in sorted((*conf.voters, *conf.learners)) if each != node_id)
 
 
@@ -45,17 +46,19 @@ def alone(
     snapshot: SnapshotMetadata | None = None,
     proposal: bytes = b"",
 ) -> StorageAppend:
-    """Return the additions to a member's log that make it the cluster's only member.
+    """Build the log write that makes ``node_id`` the cluster's only member.
 
     Args:
         conf: the membership at the end of the log.
-        node_id: the member.
-        term: a term that no member has reached.
-        last_index: where the log ends.
+        node_id: the id of the surviving member.
+        term: a new term that no member has reached yet.
+        last_index: the index of the last log entry.
         snapshot: a snapshot that replaces the log up to ``last_index``, or None to keep the log.
-        proposal: the data of an entry that comes before the changes; empty if there is none.
+        proposal: the data for an entry to insert before the membership changes, or empty for none.
     """
-    assert node_id in conf.voters or node_id in conf.learners, "it is no member"
+    assert node_id in conf.voters or node_id in conf.learners, (
+        "the node is not a member of the cluster"
+    )
     changes = [ConfChange(ConfChangeType.REMOVE_NODE, each) for each in others(conf, node_id)]
     if node_id in conf.learners:
         # Promote the learner first, because the last voter cannot be removed.

@@ -1,18 +1,19 @@
-"""Membership changes, which go through the log one member at a time (thesis §4).
+"""Implements membership changes, which are replicated through the log one member at a time (thesis §4).
 
-A change takes effect on a member when its entry is *committed and handed to the apply actor*, in log order, rather than
-when it is appended as in the thesis. This is safe for the following reasons:
+On each member, membership changes take effect in log order when their entries are *committed and sent to the apply
+actor*. In the thesis, they take effect when they are appended. The difference is safe for the following reasons:
 
-* Two memberships that differ by one voter have no disjoint majorities (thesis §4.1, Figure 4.3).
-* A leader proposes a change only after the one before it was committed and handed out, and after an
-  entry of its own term was committed. So members differ by at most one change *from what is being
-  committed*.
-* The old members commit nothing after a change (`replication.maybe_commit`).
-* A member that has the entry of a newer change in its log knows, even after a restart, that the older
-  one is committed: the message that brought the entry said so, and `persistence` writes the commit
-  index together with it. And nobody campaigns before it has applied what it knows to be committed.
+* If two memberships differ by one voter, their majorities always overlap (thesis §4.1, Figure 4.3).
+* A leader proposes a change only after the previous change has been committed and sent to the apply actor, and after an
+  entry from its own term has been committed. A member's configuration therefore differs by at most one change *from the
+  one being committed*.
+* Entries that follow a change are never committed under the old membership (`replication.maybe_commit`).
+* A member whose log contains a newer change always knows that the previous change is committed, even after a restart.
+  The message that delivered the entry included the commit index, and `persistence` writes the two together. In
+  addition, no member campaigns until it has applied the changes that it knows are committed.
 
-The apply actor executes the same entries and stores the membership. Both use `next_conf_state`.
+The apply actor executes the same entries and stores the resulting membership. The apply actor and the Raft core both
+use `next_conf_state`.
 """
 
 from __future__ import annotations
@@ -40,9 +41,10 @@ _OF_VOTERS: Final = frozenset({ConfChangeType.ADD_NODE, ConfChangeType.REMOVE_NO
 
 
 def bootstrap_entries(members: Sequence[Member]) -> tuple[LogEntry, ...]:
-    """Return the entries that the log of a new cluster begins with, the same on every member.
+    """Return the initial log entries for a new cluster. They are identical on every member.
 
-    The entries count as committed from the start, so write them with ``HardState(term=1, vote=0, commit=count)``.
+    The entries are considered committed from the start, so they must be written with
+    ``HardState(term=1, vote=0, commit=count)``.
 
     Args:
         members: the initial members, in any order.
@@ -56,10 +58,10 @@ def bootstrap_entries(members: Sequence[Member]) -> tuple[LogEntry, ...]:
 
 
 def next_conf_state(conf: ConfState, change: ConfChange) -> ConfState:
-    """Return the membership after ``change``.
+    """Return the membership that results from applying ``change``.
 
-    The function accepts any change, so that every member reaches the same result whatever was proposed. An invalid
-    change (removing the last voter, demoting a voter) has no effect.
+    This function accepts any change, so that all members reach the same result regardless of what was proposed. An
+    invalid change, such as removing the last voter or demoting a voter, has no effect.
     """
     node = change.node_id
     voters = list(conf.voters)
@@ -86,7 +88,7 @@ def _without(nodes: list[NodeID], node: NodeID) -> tuple[NodeID, ...]:
 
 
 def refusal(r: Raft, changes: Sequence[bytes]) -> RefusalReason | None:
-    """Return why the leader must refuse these membership changes, or None if it can accept them."""
+    """Return the reason for rejecting these membership changes, or None if the leader can accept them."""
     if len(changes) > 1 or r.pending_conf_index > r.log.applying:
         return RefusalReason.CONF_CHANGE_PENDING
     try:
@@ -104,11 +106,11 @@ def refusal(r: Raft, changes: Sequence[bytes]) -> RefusalReason | None:
 
 
 def _lacks_votes(r: Raft, change: ConfChange) -> bool:
-    """Return whether too few members could vote after ``change``.
+    """Return whether ``change`` would leave too few members that are able to vote.
 
-    A new voter is recovering until this leader has admitted it (`recovery`). Until then, the other voters must be
-    able to elect a leader, so they must be reachable and must have acknowledged something to this leader. A cluster
-    of two voters is exempt, but only while no other change of the voters is in progress.
+    A new voter cannot vote until this leader has admitted it (`recovery`). In the meantime, the other voters must be
+    able to elect a leader without it, so they must be reachable and must have acknowledged entries to this leader. A
+    two-voter cluster is exempt, provided that no other voter change is in progress.
     """
     conf = r.conf
     counting = {
@@ -140,7 +142,7 @@ def uncommitted_changes(r: Raft) -> list[LogEntry]:
 
 
 def future_pair(r: Raft) -> tuple[NodeID, ...]:
-    """Return the two voters that an uncommitted removal would leave; empty if the log has no such change."""
+    """Return the remaining voters if an uncommitted removal would leave exactly two, or else an empty tuple."""
     for entry in uncommitted_changes(r):
         voters = next_conf_state(r.conf, decode_conf_change(entry.data)).voters
         if len(voters) == 2 < len(r.conf.voters):
@@ -158,13 +160,14 @@ def has_open_voters(r: Raft, recovering_voter: NodeID) -> bool:
 
 
 def _has_change(r: Raft, through: Index, matters: Callable[[ConfChange], bool]) -> bool:
-    """Return whether the unapplied entries up to ``through`` may include a change that ``matters`` accepts."""
+    """Return whether the unapplied entries up to ``through`` may include a change that satisfies ``matters``."""
     log = r.log
     low = log.applying + 1
     if low > through:
         return False
     if low < log.tail.first_index:
-        # The entries are not in memory, so assume that there is a change until the apply actor has caught up.
+        # The entries are not in memory, so assume that they include a membership change until the apply actor has
+        # caught up.
         return True
     return any(
         entry.type == EntryType.CONF_CHANGE and matters(decode_conf_change(entry.data))
@@ -173,11 +176,11 @@ def _has_change(r: Raft, through: Index, matters: Callable[[ConfChange], bool]) 
 
 
 def apply_change(r: Raft, entry: LogEntry) -> None:
-    """Let a committed change take effect, unless it is part of the membership already."""
+    """Apply a committed membership change, unless the membership already reflects it."""
     if entry.index <= r.conf_index:
         return
-    # Send the commit index now instead of with the next entries. After the change, the leader may step down or stop
-    # talking to a removed peer, so this is the last chance to tell every peer.
+    # Send the commit index now instead of waiting for the next append. After the change, the leader may step down or
+    # stop contacting a removed peer, so this is the last chance to notify every peer.
     for progress in r.progress.values():
         progress.is_news_due = True
     replication.send_appends(r)
@@ -190,7 +193,7 @@ def apply_change(r: Raft, entry: LogEntry) -> None:
 
 
 def switch_to(r: Raft, conf: ConfState) -> None:
-    """Make ``conf`` the membership."""
+    """Replace the current membership with ``conf``."""
     if conf == r.conf:
         return
     r.conf = conf
@@ -205,12 +208,12 @@ def switch_to(r: Raft, conf: ConfState) -> None:
 
 
 def _names(nodes: Sequence[NodeID]) -> str:
-    """Format member ids for a trace."""
+    """Format member ids for a trace message."""
     return "(" + " ".join(f"{node:x}" for node in nodes) + ")"
 
 
 def _follow_conf(r: Raft) -> None:
-    """Adapt the leader's bookkeeping to the new membership."""
+    """Update the leader's replication state to match the new membership."""
     conf = r.conf
     old = r.progress
     r.progress = {}
@@ -221,12 +224,13 @@ def _follow_conf(r: Raft) -> None:
         progress = old.get(peer)
         if progress is None:
             progress = r.new_progress(is_learner=is_learner)
-            # The new peer has had no chance to respond yet, so the next quorum check must not count it as absent.
+            # The new peer has not had a chance to respond yet, so treat it as active in the next quorum check.
             progress.recent_active = True
         progress.is_learner = is_learner
         r.progress[peer] = progress
     if r.transferee not in conf.voters:
         r.transferee = 0
-    # Commits and reads may now have a quorum, if it has shrunk or a slow member was removed.
+    # Pending commits and reads may now have a quorum, because the quorum may be smaller or a slow member may have been
+    # removed.
     replication.maybe_commit(r)
     read_only.maybe_finish_round(r)

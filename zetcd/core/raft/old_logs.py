@@ -1,19 +1,21 @@
-"""Excludes a log from quorums if another member knows that the log has lost state.
+"""Excludes a member from quorums if another member knows that its log is outdated.
 
-A disk that was not mounted at one start comes back with a log that a newer one has *superseded*. A disk that was
-set back to a copy lacks entries that it had acknowledged. Neither can see that by itself. So the members tell each
-other what they know of everybody's log (`KnownLogs`), and store it beside their own::
+A log can become outdated in two ways. If a member is ever started without its disk mounted, it creates a new log that
+*supersedes* the one on that disk. If a disk is rolled back to an older copy, its log is missing entries that the member
+had acknowledged. A member cannot detect either case on its own, so members exchange information about each other's logs
+(`KnownLogs`) and store it alongside their own log::
 
-    admitted        n3: 41      the newest log of n3 counts since index 41 or later
-    acknowledged    n3: 900     n3 has had the committed entry 900 on its disk
+    admitted        n3: 41      n3's latest log was admitted at index 41 or later
+    acknowledged    n3: 900     n3 has persisted committed entry 900
 
-Every message carries the index from which its sender's log counts towards quorums. A message from a superseded log is
-dropped, and answered with a `Greeting`. A log that learns that it is *outdated*, in either way, keeps its entries. Like
-a new log, it is recovering until a leader has admitted it (`recovery`).
+Every message includes the index from which the sender's log counts toward quorums. If that log has been superseded, the
+receiver drops the message and responds with a `Greeting`. A member that learns that its log is *outdated*, whether
+superseded or rolled back, keeps its entries. Like a member with a new log, it remains in recovery until a leader admits
+it (`recovery`).
 
-``admitted`` is exact. A leader sends it with every entry until the peer has one that is newer than the record, and
-admits a log only when a majority of the others has such an entry. ``acknowledged`` is a hint that may be old.
-docs/decisions/0134-old-disks.md has the argument.
+The ``admitted`` record is exact. The leader attaches it to every append until the peer has an entry that is newer than
+the record, and admits a log only once a majority of the other members have such an entry. The ``acknowledged`` record
+is only a hint and may be stale. See docs/decisions/0134-old-disks.md for the correctness argument.
 """
 
 from __future__ import annotations
@@ -34,14 +36,14 @@ if TYPE_CHECKING:
     from zetcd.core.raft.raft import Raft
     from zetcd.messages.raft import PreVote, Vote
 
-#: Number of election timeouts between two writes of ``acknowledged``. The stored values deliberately lag by one
-#: interval. Otherwise members that are copied together, or that lose unsynced writes together, would consider each
-#: other outdated.
+#: Interval at which ``acknowledged`` is persisted, in election timeouts. The stored values deliberately lag by one
+#: interval. Otherwise, members whose disks were copied at the same time, or that lost unsynced writes at the same time,
+#: would consider each other outdated.
 _STORE_TIMEOUTS: Final = 60
 
 
 class OldLogs:
-    """The admission index and the acknowledged index of each member's log, as far as this member knows them."""
+    """Tracks the latest known admission index and acknowledged index for each member's log."""
 
     __slots__ = (
         "acknowledged",
@@ -57,22 +59,24 @@ class OldLogs:
         known = start.history.known
         self.admitted: dict[NodeID, Index] = dict(known.admitted)
         self.acknowledged: dict[NodeID, Index] = dict(known.acknowledged)
-        #: The index since which this log has counted towards quorums, or 0 while it is recovering. Every outgoing
-        #: message carries it.
+        #: The index from which this member's log counts toward quorums, or 0 while the member is recovering. It is
+        #: included in every outgoing message.
         self.counts_since: Index = 0
-        #: Leader only: a peer that has the entry at this index has also stored the current ``admitted``.
+        #: Used only on the leader. Any peer that has the entry at this index has also stored the current ``admitted``
+        #: record.
         self.record_index: Index = 0
-        #: The log's original `Life`, saved here while the log is outdated. Being outdated is recorded in the history
-        #: file instead of the log, because a log of version 0.1.0 cannot hold a `Life`.
+        #: The log's original `Life` record, saved here while the log is outdated. The outdated status is stored in the
+        #: history file instead of the log, because the log format of version 0.1.0 does not support `Life` records.
         self.own_life: Life = start.life
         self.to_store = known.acknowledged
         self.next_store: Ticks = 0
 
 
 def start(r: Raft) -> None:
-    """Restore whether this log counts towards quorums.
+    """Determine at startup, from the persisted state, whether this member's log counts toward quorums.
 
-    If an earlier version stored no admission index, the commit index is used.
+    If the state was written by an older version that did not store an admission index, the commit index is used
+    instead.
     """
     state = r.histories.state
     if state.is_outdated:
@@ -82,9 +86,9 @@ def start(r: Raft) -> None:
 
 
 def count_since(r: Raft, index: Index) -> None:
-    """Count this log towards quorums from ``index`` on.
+    """Start counting this member's log toward quorums, as of ``index``.
 
-    It must contain everything that this member acknowledged before that index.
+    The log must contain every entry that this member acknowledged before ``index``.
     """
     state = r.histories.state
     if not r.histories.stamp and not state.is_outdated:
@@ -97,17 +101,17 @@ def count_since(r: Raft, index: Index) -> None:
 
 
 def would_be_outdated(r: Raft, counts_since: Index) -> bool:
-    """Return whether this log would be outdated if it had counted towards quorums since the given index."""
+    """Return whether this member's log would be outdated if its admission index were ``counts_since``."""
     logs = r.old_logs
     is_superseded = counts_since < logs.admitted.get(r.node_id, 0)
     return is_superseded or r.log.last_index < logs.acknowledged.get(r.node_id, 0)
 
 
-# --- telling ------------------------------------------------------------------------------------
+# --- sharing log state with peers ---------------------------------------------------------------
 
 
 def known(r: Raft) -> KnownLogs | None:
-    """Return this member's knowledge of the members' logs, for sending to peers."""
+    """Build the `KnownLogs` record that this member sends to its peers."""
     if not r.histories.stamp:
         return None
     logs = r.old_logs
@@ -115,7 +119,7 @@ def known(r: Raft) -> KnownLogs | None:
 
 
 def known_for(r: Raft, progress: Progress) -> KnownLogs | None:
-    """Return the `KnownLogs` that a peer must store before it accepts entries, or None if it has them."""
+    """Return the `KnownLogs` that a peer must store before accepting entries, or None if it already has them."""
     return (
         known(r)
         if progress.match_index < r.old_logs.record_index or progress.recovering_log_id
@@ -128,16 +132,16 @@ def _pairs(indexes: dict[NodeID, Index]) -> tuple[tuple[NodeID, Index], ...]:
 
 
 def record_admission(r: Raft, peer: NodeID, index: Index) -> None:
-    """Record that any log of ``peer`` that was admitted before ``index`` is superseded.
+    """Mark all of ``peer``'s logs that were admitted before ``index`` as superseded.
 
-    The record reaches the other members with the leader's next entry.
+    The other members receive this information along with the leader's next entry.
     """
     _note_admitted(r, ((peer, index),))
     r.old_logs.record_index = r.log.last_index + 1
 
 
 def record_acknowledged(r: Raft) -> None:
-    """Record on the leader which committed entries each member has on its disk."""
+    """On the leader, record the last committed entry that each member has persisted."""
     committed = r.log.committed
     members = (r.node_id, *r.progress)
     pairs = [(each, min(recovery.counted_index(r, each), committed)) for each in members]
@@ -145,7 +149,7 @@ def record_acknowledged(r: Raft) -> None:
 
 
 def tick(r: Raft) -> None:
-    """Periodically store the indexes that the members had acknowledged one interval ago."""
+    """Periodically persist each member's acknowledged index, using the values from one interval ago."""
     logs, now = r.old_logs, r.histories.now
     if now < logs.next_store:
         return
@@ -156,11 +160,11 @@ def tick(r: Raft) -> None:
     logs.next_store = now + _STORE_TIMEOUTS * r.options.election_ticks
 
 
-# --- learning -----------------------------------------------------------------------------------
+# --- receiving log state from peers -------------------------------------------------------------
 
 
 def learn(r: Raft, theirs: KnownLogs) -> None:
-    """Merge another member's knowledge of the logs, and start recovering if it shows that this log is outdated."""
+    """Merge another member's `KnownLogs`, and enter recovery if they show that the local log is outdated."""
     if not r.histories.stamp:
         return
     _note_admitted(r, theirs.admitted)
@@ -170,9 +174,10 @@ def learn(r: Raft, theirs: KnownLogs) -> None:
 
 
 def hears_candidate(r: Raft, m: PreVote | Vote) -> bool:
-    """Merge a candidate's `KnownLogs`, and return whether to answer its request.
+    """Merge a candidate's `KnownLogs`, and return whether to respond to its vote request.
 
-    A candidate that has lost acknowledged entries gets a greeting instead, from which it learns of the loss.
+    If the candidate has lost entries that it previously acknowledged, do not respond to the vote request. Instead, send
+    a greeting that informs it of the loss.
     """
     if m.known is None:
         return True
@@ -184,7 +189,7 @@ def hears_candidate(r: Raft, m: PreVote | Vote) -> bool:
 
 
 def note_lost_entries(r: Raft, index: Index) -> None:
-    """Stop counting towards quorums, because this log has lost entries that it acknowledged up to ``index``."""
+    """Mark the local log as outdated because it has lost entries that were acknowledged up to ``index``."""
     _merge(r, r.old_logs.acknowledged, ((r.node_id, index),))
     _become_outdated(r)
 
@@ -196,7 +201,10 @@ def _note_admitted(r: Raft, pairs: Iterable[tuple[NodeID, Index]]) -> None:
 
 
 def _merge(r: Raft, own: dict[NodeID, Index], pairs: Iterable[tuple[NodeID, Index]]) -> bool:
-    """Keep each member's higher index, and drop removed members. Return whether any index increased."""
+    """Merge ``pairs`` into ``own``, and return whether any index increased.
+
+    The higher index is kept for each member, and removed members are dropped.
+    """
     has_risen = False
     for member, index in pairs:
         if index > own.get(member, 0) and not _is_removed(r, member, index):
@@ -218,8 +226,8 @@ def _become_outdated(r: Raft) -> None:
     r.histories.state = replace(r.histories.state, counts_since=0, is_outdated=True)
     r.become_follower(r.term, 0 if r.is_leader else r.leader)
     r.read_only.has_heard_leader = False
-    # Drop the queued messages. They would now be stamped as coming from a recovering member, and so would bypass the
-    # receivers' check for superseded logs.
+    # Drop the queued messages. They would now be stamped as coming from a recovering member, which would let them
+    # bypass the receiver's check for superseded logs.
     r.messages.clear()
     r.persistence.responses.clear()
     _recover(r)

@@ -1,4 +1,4 @@
-"""The inputs with which a raft core starts: fixed options, and the state recovered from disk."""
+"""Defines the options and the recovered on-disk state that are used to initialize a Raft core."""
 
 from __future__ import annotations
 
@@ -10,15 +10,16 @@ from zetcd.common.scalars import Index, NodeID, Term, Ticks
 from zetcd.messages.raft import ConfState, HardState, HistoryState, Life, LogEntry, SnapshotMetadata
 from zetcd.messages.storage import ApplyState, TermRun, WalState
 
-#: Called with one line for each change of role, leader, membership or snapshot; never per message.
+#: A callback that receives a trace line whenever the role, leader, membership or snapshot changes. It is never called
+#: for individual messages.
 Trace: TypeAlias = Callable[[str], None]
 
 
 class RandomSource(Protocol):
-    """The source of random election timeouts, such as a `random.Random`."""
+    """A random number generator for election timeouts, such as `random.Random`."""
 
     def randint(self, a: int, b: int, /) -> int:
-        """Return a number in ``[a, b]``."""
+        """Return a random integer in ``[a, b]``."""
         ...
 
 
@@ -28,64 +29,70 @@ _MIB = 1024 * _KIB
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class RaftOptions:
-    """Identity, timing and limits of one raft core; constant for its lifetime.
+    """The identity, timing settings and limits of a Raft core. They cannot change while it is running.
 
     Raises:
-        ValueError: an option is outside its range; the text names it.
+        ValueError: an option is out of range. The error message identifies the option.
     """
 
-    #: This member's id, which is never 0.
+    #: This member's id. It must not be 0.
     node_id: NodeID
-    #: A follower campaigns after ``[election_ticks, 2 * election_ticks)`` ticks without contact with a leader.
+    #: The election timeout. A follower campaigns if it has not heard from a leader for a random number of ticks in
+    #: ``[election_ticks, 2 * election_ticks)``.
     election_ticks: Ticks = 10
     #: The leader sends heartbeats at this interval.
     heartbeat_ticks: Ticks = 1
-    #: Whether to check that an election could be won before raising the term (thesis §9.6).
+    #: Whether a member checks that it could win an election before incrementing its term (thesis §9.6).
     pre_vote: bool = True
-    #: Whether a leader steps down after an election timeout without contact with a quorum. If set, voters with an
-    #: active leader also ignore candidates (thesis §6.2 and §4.2.3).
+    #: Whether a leader steps down if it has not heard from a quorum for an election timeout. This also makes voters
+    #: ignore candidates while they have an active leader (thesis §6.2 and §4.2.3).
     check_quorum: bool = True
-    #: This member's leader priority. A leader hands over to a fit voter with a higher priority (`priority`).
+    #: This member's leader priority. A leader transfers leadership to an eligible voter that has a higher priority (see
+    #: `priority`).
     priority: int = 0
-    #: Initial value of ``election_elapsed``, so that a restarted member need not wait a whole timeout.
+    #: Initial value of ``election_elapsed``. It allows a restarted member to campaign without waiting for a full
+    #: election timeout.
     initial_election_elapsed: Ticks = 0
-    #: The first id of a ReadIndex round, for example ``incarnation << 32``. A node must never reuse an id, even after a
-    #: restart, or a late response could confirm the wrong round.
+    #: The starting value for ReadIndex round ids, for example ``incarnation << 32``. A node must never reuse an id,
+    #: even after a restart, or a delayed response could confirm the wrong round.
     read_round_seed: int = 0
-    #: Size limit of the entries in one `Append`. At least one entry is always sent.
+    #: Maximum total size of the entries in one `Append`. At least one entry is always sent.
     append_bytes_max: int = 1 * _MIB
-    #: Maximum number of unanswered `Append` messages with entries, per peer.
+    #: Maximum number of non-empty `Append` messages in flight to each peer.
     inflight_messages_max: int = 256
-    #: Once a peer or the wal actor has this many unanswered messages, further entries are sent in larger batches.
+    #: Once this many messages are in flight to a peer or the wal actor, further entries are sent in larger batches.
     paced_messages_min: int = 1024
-    #: Size limit of one peer's unanswered entries. It also bounds a follower's unstable log.
+    #: Maximum total size of the entries in flight to each peer. This also limits the size of a follower's unstable log.
     inflight_bytes_max: int = 16 * _MIB
-    #: Size limit of the entries in one `StorageApply`. At least one entry is always sent.
+    #: Maximum total size of the entries in one `StorageApply`. At least one entry is always sent.
     apply_bytes_max: int = 4 * _MIB
-    #: Size limit of the entries that were handed to the apply actor and are not yet applied.
+    #: Maximum total size of the entries that have been sent to the apply actor but not yet applied.
     applying_bytes_max: int = 32 * _MIB
-    #: Size limit of the leader's uncommitted entries. Beyond it, proposals are refused.
+    #: Maximum total size of the leader's uncommitted entries. Proposals are rejected above this limit.
     uncommitted_bytes_max: int = 64 * _MIB
-    #: Size limit of the entries that the leader has not synced. Beyond it, the leader refuses proposals and transfers
-    #: leadership.
+    #: Maximum total size of the entries that the leader has not synced to disk. Above this limit, the leader rejects
+    #: proposals and transfers leadership.
     unstable_bytes_max: int = 64 * _MIB
-    #: Limit on unconfirmed writes to the wal actor. Exceeding it has the same effect as `unstable_bytes_max`.
+    #: Maximum number of writes awaiting confirmation from the wal actor. Exceeding it has the same effect as exceeding
+    #: `unstable_bytes_max`.
     unstable_writes_max: int = 8192
-    #: How long a write may wait for the local disk before leadership is handed over.
+    #: Maximum time that a write may wait for the local disk before the leader transfers leadership.
     unstable_ticks_max: Ticks = 100
-    #: Bytes of durable and committed entries kept in memory; older ones are read by `LogRead`.
+    #: Maximum total size of the durable, committed entries cached in memory. Older entries are read from disk with
+    #: `LogRead`.
     log_tail_bytes_max: int = 32 * _MIB
-    #: Limit on committed but unapplied entries. Beyond it, the leader refuses proposals, as etcd does.
+    #: Maximum number of committed but unapplied entries. As in etcd, the leader rejects proposals above this limit.
     apply_lag_entries_max: int = 5000
-    #: Maximum number of ReadIndex requests, own and forwarded, that may wait for their answer.
+    #: Maximum number of pending ReadIndex requests, including both local and forwarded ones.
     reads_waiting_max: int = 4096
-    #: Whether to defer commit updates until the next entries or the next tick, unless a client of the peer waits for
-    #: them. This saves idle followers from waking up for each commit.
+    #: Whether to defer sending a new commit index to a peer until the next append or tick, unless one of the peer's
+    #: clients is waiting for it. This avoids waking idle followers for every commit.
     defers_news: bool = False
-    #: A random id that this member assigns to its history if it becomes leader before the history has one. If it is 0,
-    #: the core behaves like versions 0.1.0 and 0.2.0, which have neither history ids nor stamps.
+    #: A random id that this member assigns to the cluster history if it becomes leader before the history has one. If
+    #: this is 0, the core behaves like versions 0.1.0 and 0.2.0, which do not use history ids or message stamps.
     history_id: int = 0
-    #: When this core started, in milliseconds since 1970. A history that it bootstraps gets this start time.
+    #: The time at which this core started, in milliseconds since the Unix epoch. If the member bootstraps a cluster,
+    #: this becomes the start time of the new history.
     started_ms: int = 0
 
     def __post_init__(self) -> None:
@@ -119,21 +126,21 @@ class RaftOptions:
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class RaftStart:
-    """The recovered state from which a core is built. `of` combines the states of the log and the store."""
+    """The recovered state used to initialize a Raft core. Use `of` to build it from the log and store states."""
 
     hard_state: HardState = field(default_factory=HardState)
-    #: The newest checkpoint that the log records. If there is none, its index is 0 and the log is complete.
+    #: The latest checkpoint recorded in the log. If there is none, the index is 0 and the log is complete.
     snapshot: SnapshotMetadata = field(default_factory=lambda: SnapshotMetadata(0, 0, ConfState()))
-    #: Last index of the durable log; ``snapshot.index`` if it has no entries.
+    #: The last index in the durable log, or ``snapshot.index`` if the log is empty.
     last_index: Index = 0
-    #: The first index of the durable log, at most ``snapshot.index + 1``, which is also the default if this is 0.
-    #: Entries below the snapshot are kept for slightly lagging followers.
+    #: The first index in the durable log. It must not exceed ``snapshot.index + 1``, and defaults to that value if it
+    #: is 0. Entries that precede the snapshot are retained for followers that are slightly behind.
     first_index: Index = 0
     #: Term of the entry before ``first_index``. It is ignored if ``first_index`` is 0.
     previous_term: Term = 0
-    #: The terms of the log from its first index to ``last_index``, ascending.
+    #: The terms of all entries from the log's first index through ``last_index``, as runs in ascending order.
     term_runs: tuple[TermRun, ...] = ()
-    #: The newest entries, ending at ``last_index``. If this is empty, entries are read with `LogRead`.
+    #: The most recent entries, ending at ``last_index``. If this is empty, entries are read from disk with `LogRead`.
     tail: tuple[LogEntry, ...] = ()
     #: The state machine's applied index. It may be *ahead* of the log, because committed entries can be applied before
     #: they reach this node's disk.
@@ -143,14 +150,14 @@ class RaftStart:
     conf_state: ConfState = field(default_factory=ConfState)
     #: See `ApplyState.missing_index`.
     missing_index: Index = 0
-    #: The log's id, and whether the log may count towards a quorum.
+    #: The log id, and whether the log counts toward quorums.
     life: Life = field(default_factory=Life)
-    #: The history to which the log belongs.
+    #: The cluster history that the log belongs to.
     history: HistoryState = field(default_factory=HistoryState)
 
     @staticmethod
     def of(wal: WalState, apply: ApplyState) -> RaftStart:
-        """Build the start state from the resync handshakes of the wal and apply actors."""
+        """Build the initial state from the states that the wal and apply actors reported during resync."""
         return RaftStart(
             hard_state=wal.hard_state,
             snapshot=wal.snapshot,

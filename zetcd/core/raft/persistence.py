@@ -1,22 +1,25 @@
-"""Orders writes and responses, so that no response is sent before the state that it promises is durable.
+"""Ensures that a Raft response is never sent before the state that it depends on is durable.
 
-This module follows four rules:
+The following four rules determine when state is persisted and when messages are sent:
 
-1. A granted vote, an accepted append and any other response that reveals a term are sent only after that term, the vote
+1. A response that grants a vote, accepts an append or otherwise reveals a term is sent only after the term, the vote
    and the accepted entries are on disk (Raft §5, "updated on stable storage before responding").
-2. The same applies to a *request* for votes. A candidate that lost its term in a crash could otherwise campaign in that
-   term again with a shorter log, and count votes that were given to the longer one.
-3. All other messages are sent at once. This is safe for `Append`, because an entry counts only on members that have
-   synced it, including the leader (thesis §10.2.1). It is safe for `Heartbeat`, its response and `ForwardReadIndex`
-   (which acts as a response), because they promise nothing about the log, and a vote that contradicts them is persisted
-   first.
-4. The commit index of a membership change is persisted at once, although nothing waits for that write. If one of two
-   voters is removed and switched off, the other could not learn of the commit again after a restart.
+2. A vote *request* is also sent only after the term and vote are on disk. Otherwise, a candidate that lost its term in
+   a crash could campaign in the same term again with a shorter log, and count votes that were granted based on the
+   longer one.
+3. All other messages are sent immediately. This is safe for `Append`, because no member, including the leader, counts
+   toward an entry's quorum until it has synced that entry (thesis §10.2.1). It is also safe for `Heartbeat`, the
+   heartbeat response and `ForwardReadIndex` (which acts as a response). These messages make no guarantees about the
+   log, and any vote that contradicts them is persisted first.
+4. When a membership change is committed, the commit index is persisted immediately, although nothing waits for that
+   write. Otherwise, if one of two voters were removed and shut down, the other would have no way to learn of the commit
+   after a restart.
 
-The wal actor persists each `StorageAppend` in order, and then sends the responses that are attached to it. Any number
-may be in flight. Each one that changes something carries a `StorageAppendResp` for this core, which counts them to know
-which writes are done. While the disk is far behind, entries and responses are batched into a few large messages
-(`_is_backed_up`), so that a long stall reaches the limit on bytes rather than on messages.
+The wal actor persists each `StorageAppend` in order and then sends the responses attached to it. Any number of these
+messages may be in flight. Each one that modifies state includes a `StorageAppendResp` addressed to this core, and the
+core counts those responses to track which writes have completed. When the disk falls far behind, entries and responses
+are batched into a few large messages (`_is_backed_up`), so that a long stall hits the byte limit instead of the message
+limit.
 """
 
 from __future__ import annotations
@@ -37,7 +40,7 @@ COLLECTED_BYTES: Final = 1024 * 1024
 
 
 class Persistence:
-    """Tracks the writes to the wal actor: those that are queued, handed over and confirmed.
+    """Tracks which writes are queued for the wal actor, which have been sent, and which are confirmed.
 
     Invariant: ``confirmed_count <= handed_count``.
     """
@@ -57,30 +60,30 @@ class Persistence:
     )
 
     def __init__(self, durable_state: HardState, life: Life, history_state: HistoryState) -> None:
-        #: Hard state, `Life` and history as last handed to the wal actor.
+        #: The hard state, `Life` record and history state most recently sent to the wal actor.
         self.handed_state = durable_state
         self.handed_life = life
         self.handed_history = history_state
-        #: The number of `StorageAppend` messages that were handed to the wal actor with a `StorageAppendResp`.
+        #: The number of `StorageAppend` messages sent to the wal actor with a `StorageAppendResp` attached.
         self.handed_count = 0
         #: The number of `StorageAppend` messages that the wal actor has confirmed.
         self.confirmed_count = 0
-        #: The number of the write (see `handed_count`) that contained the newest term, vote or `Life`.
+        #: The sequence number (see `handed_count`) of the write that contained the latest term, vote or `Life` record.
         self.state_at_count = 0
-        #: The lowest commit index that must become durable, even if there is nothing else to write.
+        #: A commit index at least this high must be persisted, even if there is nothing else to write.
         self.commit_wanted: Index = 0
-        #: Number of messages with only responses that were sent to the wal actor since its last confirmation. Such
-        #: messages are never confirmed.
+        #: Number of response-only messages sent to the wal actor since its last confirmation. The wal actor does not
+        #: confirm such messages.
         self.answers_count = 0
         #: The responses to attach to the next `StorageAppend`.
         self.responses: list[PeerMessage] = []
-        #: Snapshot for the next `StorageAppend`.
+        #: The snapshot to include in the next `StorageAppend`, if any.
         self.snapshot: SnapshotMetadata | None = None
         #: Index of a snapshot that is not yet durable; 0 if there is none.
         self.snapshot_index: Index = 0
 
     def has_new_state(self, r: Raft) -> bool:
-        """Whether the term, vote or `Life` has changed since the last write, or the commit index must be written."""
+        """Return whether a new term, vote, `Life` record or commit index needs to be written."""
         handed = self.handed_state
         return self._has_new_term(r) or handed.commit < self.commit_wanted
 
@@ -94,7 +97,7 @@ class Persistence:
         )
 
     def is_state_durable(self, r: Raft) -> bool:
-        """Whether the current term, the vote and this member's admission are durable."""
+        """Return whether this member's current term, vote and admission status are durable."""
         return self.confirmed_count >= self.state_at_count and not self._has_new_term(r)
 
     def check(self, r: Raft) -> None:
@@ -106,7 +109,7 @@ class Persistence:
 
 
 def send_when_durable(r: Raft, message: PeerMessage) -> None:
-    """Send ``message`` once all state that this core has changed so far is durable."""
+    """Send ``message`` once all state changes made so far are durable."""
     disk = r.persistence
     if _is_backed_up(r):
         # Keep only the newest response of each type for each member. This is safe because Raft tolerates lost messages.
@@ -127,7 +130,7 @@ def send_answer(r: Raft, message: PeerMessage) -> None:
 
 
 def send_accepted(r: Raft, answer: AppendResp) -> None:
-    """Send ``answer``, which promises that ``answer.index`` is durable, as soon as that is true."""
+    """Send an append acknowledgment as soon as the log is durable up to ``answer.index``."""
     if answer.index <= r.log.durable and r.persistence.is_state_durable(r):
         r.messages.append(answer)
     else:
@@ -142,7 +145,7 @@ def _is_backed_up(r: Raft) -> bool:
 
 
 def has_storage_append(r: Raft) -> bool:
-    """Return whether `take_storage_append` would return something."""
+    """Return whether `take_storage_append` has a write to return."""
     disk = r.persistence
     if disk.snapshot is not None or disk.has_new_state(r):
         return True
@@ -160,11 +163,11 @@ def take_storage_append(r: Raft) -> StorageAppend | None:
     entries = log.take_unhanded()
     snapshot, disk.snapshot = disk.snapshot, None
     hard_state = _take_hard_state(r, has_company=bool(entries) or snapshot is not None)
-    # A new `Life` counts as new state, so it is always written with a hard state.
+    # A new `Life` record counts as a state change, so it is always written together with the hard state.
     life = r.life if r.life is not disk.handed_life else None
     history_state = r.histories.state if r.histories.state is not disk.handed_history else None
     if entries or hard_state is not None or snapshot is not None:
-        # The confirmation goes first, so that this core learns that the write is durable before it counts its own vote.
+        # Put the confirmation first, so that this core knows the write is durable before it counts its own vote.
         disk.responses.insert(0, _confirmation(r, snapshot))
         disk.handed_count += 1
         is_new_pair = hard_state is not None and _pair(hard_state) != _pair(disk.handed_state)
@@ -182,17 +185,17 @@ def take_storage_append(r: Raft) -> StorageAppend | None:
 
 
 def _pair(state: HardState) -> tuple[Term, NodeID]:
-    """Return the term and the vote: the parts of the hard state on which a response may depend."""
+    """Return the term and vote, which are the parts of the hard state that a response may depend on."""
     return state.term, state.vote
 
 
 def _take_hard_state(r: Raft, *, has_company: bool) -> HardState | None:
-    """Return the hard state if it has to be written.
+    """Return the hard state if it needs to be persisted, or None otherwise.
 
-    The commit index is a hint that saves some waiting after a restart. It is written along with other state, and
-    causes an fdatasync of its own only under rule 4. It *must* accompany entries: a configuration change is
-    proposed only once the previous one is committed, and a member that has the newer entry on disk must still know
-    that after a restart (see `membership`).
+    The persisted commit index is a hint that speeds up restarts. It is normally written along with other state, and
+    triggers its own fdatasync only for membership changes (rule 4 in the module docstring). However, it *must* be
+    written together with new entries. A membership change is proposed only after the previous one is committed, and a
+    member that has persisted the newer entry must still know about that commit after a restart (see `membership`).
     """
     disk = r.persistence
     commit = r.log.committed
@@ -202,20 +205,20 @@ def _take_hard_state(r: Raft, *, has_company: bool) -> HardState | None:
 
 
 def _confirmation(r: Raft, snapshot: SnapshotMetadata | None) -> StorageAppendResp:
-    """Return the message that the wal actor sends back to confirm all writes so far."""
+    """Build the message that the wal actor will send back to confirm all writes so far."""
     log = r.log
     snapshot_index = snapshot.index if snapshot is not None else 0
     if log.durable == log.last_index:
         return StorageAppendResp(r.node_id, r.node_id, r.term, snapshot_index=snapshot_index)
-    # Confirm the whole log, not only this message's entries. After a change of term, confirmations of older
-    # messages are ignored, so the first message of the new term must cover them.
+    # Confirm the entire log, not just this message's entries. Confirmations from earlier terms are ignored, so the
+    # first message in a new term must also cover the earlier writes.
     return StorageAppendResp(
         r.node_id, r.node_id, r.term, log.last_index, log.last_term, snapshot_index
     )
 
 
 def handle_storage_append_resp(r: Raft, m: StorageAppendResp) -> None:
-    """Record that a local write is durable. Only then does a leader count itself towards the quorum."""
+    """Record that a local write is durable. Only then does a leader count itself toward the quorum."""
     disk = r.persistence
     if m.sender != r.node_id or disk.confirmed_count >= disk.handed_count:
         return
@@ -223,8 +226,8 @@ def handle_storage_append_resp(r: Raft, m: StorageAppendResp) -> None:
     disk.answers_count = 0
     if m.snapshot_index >= disk.snapshot_index:
         disk.snapshot_index = 0
-    # Accept only confirmations from the current term, to avoid an ABA race. Leaders of newer terms may have replaced an
-    # entry and then restored it, while the disk still holds the replacement. Within one term this cannot happen,
-    # because an entry is replaced at most once, and by an entry of another term.
+    # Accept only confirmations from the current term, to avoid an ABA race. Leaders in later terms may have replaced an
+    # entry and then restored it, while the disk still contains the replacement. This cannot happen within a single
+    # term, where an entry is replaced at most once, and only by an entry from a different term.
     if m.term == r.term and m.index and r.log.note_durable(m.index, m.log_term) and r.is_leader:
         replication.maybe_commit(r)

@@ -1,14 +1,15 @@
-"""Ranks the members that are fit to lead (`fitness`) by the priorities that administrators gave them.
+"""Ranks the members that are fit to lead (see `fitness`) by their configured leader priority.
 
-A follower reports its priority in its heartbeat responses. Only the leader acts on it, by transferring leadership
-(`election.hand_over_if_due`). A priority counts only while its member is fit and up to date, because proposals are
-blocked until the transfer ends.
+Each follower reports its priority in its heartbeat responses. Only the leader acts on priorities, by transferring
+leadership (`election.hand_over_if_due`). Proposals are blocked during a transfer, so a member's priority is considered
+only while the member is fit and up to date.
 
-Worked example, with an election timeout of 1 s: A has priority 1, B and C have 0. A crashes and B is elected.
-A comes back, catches up, and keeps up for 10 s: B hands over. If B is elected again within half an hour, it
-waits for 20 s, then for 40 s. So a member that fails whenever it leads causes few elections.
+For example, suppose that the election timeout is 1 s, member A has priority 1, and members B and C have priority 0. A
+crashes and B is elected. Once A has restarted and remained caught up for 10 s, B transfers leadership to it. If B is
+elected again within half an hour, it waits 20 s, and 40 s the time after that. This backoff limits the number of
+elections caused by a member that fails whenever it becomes leader.
 
-Priorities must never affect who campaigns, or who receives a vote.
+Priorities must never affect which members campaign or receive votes.
 """
 
 from __future__ import annotations
@@ -22,18 +23,20 @@ if TYPE_CHECKING:
     from zetcd.core.raft.progress import Progress
     from zetcd.core.raft.raft import Raft
 
-#: Number of election timeouts for which a higher-priority member must stay up to date before it gets leadership.
+#: Number of election timeouts for which a higher-priority member must remain up to date before leadership is
+#: transferred to it.
 _STEADY_TIMEOUTS: Final = 10
-#: A leader doubles the `_STEADY_TIMEOUTS` wait after each priority transfer, at most this many times.
+#: Maximum number of times that the `_STEADY_TIMEOUTS` delay can double. A leader doubles it after each priority-based
+#: transfer.
 _DOUBLINGS_MAX: Final = 6
-#: The doubled wait is reset after this many election timeouts without a priority transfer.
+#: Number of election timeouts without a priority-based transfer after which the transfer backoff is reset.
 _FORGET_TIMEOUTS: Final = 1800
 #: Number of election timeouts for which priorities are ignored after an administrator has chosen the leader.
 _CHOSEN_TIMEOUTS: Final = 600
 
 
 class Preference:
-    """The state that delays a transfer to a member with a higher priority."""
+    """State used to delay leadership transfers to higher-priority members."""
 
     __slots__ = (
         "chosen_term",
@@ -47,14 +50,15 @@ class Preference:
     def __init__(self) -> None:
         #: The term in which an administrator made this member the leader.
         self.chosen_term: Term = 0
-        #: The tick until which that choice overrides the priorities.
+        #: The tick until which the administrator's choice of leader overrides the priorities.
         self.chosen_until: Ticks = 0
-        #: Whether an administrator named the target of this leader's current transfer.
+        #: Whether the target of the current leadership transfer was specified by an administrator.
         self.is_transferee_chosen = False
-        #: Number of recent transfers to a higher priority. It is reset at the tick ``forget_at``.
+        #: Number of recent priority-based leadership transfers. The count is reset at tick ``forget_at``.
         self.doublings = 0
         self.forget_at: Ticks = 0
-        #: The target of the last priority transfer. It is reset to 0 once the raft actor has logged it.
+        #: The target of the latest priority-based transfer. It is reset to 0 once the raft actor has logged the
+        #: transfer.
         self.yielded_to: NodeID = 0
 
 
@@ -64,7 +68,7 @@ def offered(r: Raft) -> int:
 
 
 def note_answer(r: Raft, progress: Progress, priority: int) -> None:
-    """Note the priority in a peer's answer to a heartbeat, and whether the peer keeps up."""
+    """Record the priority from a peer's heartbeat response, and track whether the peer is keeping up."""
     if not priority or progress.is_learner or progress.recovering_log_id:
         progress.priority = 0
         return
@@ -81,22 +85,22 @@ def note_answer(r: Raft, progress: Progress, priority: int) -> None:
 
 
 def of_peer(r: Raft, progress: Progress) -> int:
-    """Return a peer's priority, or 0 if the peer is silent or lags by more than about half an election timeout."""
-    # Under load, even a fast peer's reported state can be two heartbeats old.
+    """Return a peer's priority, or 0 if it is unresponsive or more than about half an election timeout behind."""
+    # Under load, the state reported by even a fast peer can be two heartbeats out of date.
     lag_max = max(r.options.election_ticks // 2, 3 * r.options.heartbeat_ticks)
     since = progress.caught_up_at
     return progress.priority if since is not None and r.fitness.now - since <= lag_max else 0
 
 
 def outranks(r: Raft, progress: Progress) -> bool:
-    """Return whether this leader should now transfer leadership to a peer because of its higher priority."""
+    """Return whether it is time to transfer leadership to this peer because it has a higher priority."""
     own, now = r.preference, r.fitness.now
     steady_ticks = (_STEADY_TIMEOUTS * r.options.election_ticks) << _doublings(r)
     return (
         of_peer(r, progress) > r.options.priority
         and now - progress.steady_since >= steady_ticks
         and (r.term != own.chosen_term or now >= own.chosen_until)
-        # No member campaigns while a membership change is unapplied.
+        # The peer would not campaign while a membership change is waiting to be applied.
         and r.log.applied >= r.pending_conf_index
     )
 
@@ -106,7 +110,7 @@ def _doublings(r: Raft) -> int:
 
 
 def note_transfer(r: Raft, peer: NodeID) -> None:
-    """Record a transfer to a peer that `outranks` this leader, which delays the next such transfer."""
+    """Record a transfer to a peer that `outranks` this leader, and increase the delay before the next one."""
     r.preference.doublings = min(_doublings(r) + 1, _DOUBLINGS_MAX)
     r.preference.forget_at = r.fitness.now + _FORGET_TIMEOUTS * r.options.election_ticks
     r.preference.yielded_to = peer
@@ -114,6 +118,6 @@ def note_transfer(r: Raft, peer: NodeID) -> None:
 
 
 def note_chosen(r: Raft) -> None:
-    """Note that this member campaigns for the current term because an administrator named it."""
+    """Record that this member is campaigning in the current term because an administrator chose it as leader."""
     r.preference.chosen_term = r.term
     r.preference.chosen_until = r.fitness.now + _CHOSEN_TIMEOUTS * r.options.election_ticks

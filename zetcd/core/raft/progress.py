@@ -1,4 +1,4 @@
-"""The leader's replication state and flow control for one peer."""
+"""Tracks the leader's replication state and flow control for each peer."""
 
 from __future__ import annotations
 
@@ -11,40 +11,42 @@ if TYPE_CHECKING:
     from zetcd.common.scalars import Index, Ticks
     from zetcd.messages.raft import SnapshotMetadata
 
-#: The leader stops retaining log entries for a peer that has been silent for this many election timeouts.
+#: The leader stops retaining log entries for a peer that has not responded for this many election timeouts.
 SILENT_PERIODS_MAX: Final = 10
 
 
 class ProgressState(IntEnum):
-    """How entries are sent to a peer.
+    """The replication state that determines how the leader sends entries to a peer.
 
     ::
 
-              answer accepted                 first entry needed is compacted
+              append accepted                 next entry has been compacted
         PROBE ───────────────► REPLICATE   PROBE ───────────────► SNAPSHOT
               ◄───────────────                   ◄───────────────
-              rejected, or unreachable           transfer ended (or answer accepted: REPLICATE)
+              rejected, or unreachable           transfer ended (or append accepted: REPLICATE)
     """
 
-    #: The match index is unknown. The leader sends one message, then waits for its response or a heartbeat response.
+    #: The match index is unknown. The leader sends one append, and then waits until the peer responds to it or to a
+    #: heartbeat.
     PROBE = 0
-    #: The logs match up to ``next_index - 1`` unless messages were lost, so the leader streams without waiting.
+    #: The logs match up to ``next_index - 1`` unless messages were lost, so the leader streams entries without waiting
+    #: for responses.
     REPLICATE = 1
     #: A snapshot is being transferred, so the leader sends no entries.
     SNAPSHOT = 2
 
 
 class Progress:
-    """A leader's replication state for one peer. It is created at the election, or when the peer joins.
+    """The leader's replication state for one peer, created when the leader is elected or the peer joins.
 
     Invariants:
         * ``match_index < next_index``.
-        * ``next_index == match_index + 1`` in PROBE until a snapshot was sent or the first answer
-          came; in REPLICATE it runs ahead of ``match_index`` by what is in ``inflights``, and by what
-          the peer has said to have in memory when it left PROBE.
-        * ``inflights`` is empty unless in REPLICATE, ``pending_snapshot`` is 0 unless in SNAPSHOT.
+        * In PROBE, ``next_index == match_index + 1`` until a snapshot is sent or the first response arrives. In
+          REPLICATE, ``next_index`` is ahead of ``match_index`` by the entries in ``inflights``, plus any entries that
+          the peer reported having in memory when it left PROBE.
+        * ``inflights`` is empty except in REPLICATE, and ``pending_snapshot`` is 0 except in SNAPSHOT.
         * At most one `LogRead` for this peer is outstanding.
-        * ``held_index`` only rises, until it is 0 again (`log_hold`).
+        * ``held_index`` never decreases, except when it is reset to 0 (`log_hold`).
     """
 
     __slots__ = (
@@ -81,69 +83,74 @@ class Progress:
 
     def __init__(self, *, next_index: Index, is_learner: bool, inflights: Inflights) -> None:
         """Start in the PROBE state, with no known match index."""
-        #: Highest index known to be durable in the peer's log and equal to ours.
+        #: The highest index up to which the peer's log is known to be durable and to match the leader's.
         self.match_index: Index = 0
-        #: First index of the next message.
+        #: The index of the next entry to send to the peer.
         self.next_index = next_index
         self.state = ProgressState.PROBE
-        #: Highest commit index sent to the peer in this state. It only serves to avoid redundant messages.
+        #: The highest commit index sent to the peer in the current state. It is used only to avoid redundant messages.
         self.sent_commit: Index = 0
-        #: Index of the last proposal that the peer forwarded. A client of the peer is waiting for it to commit.
+        #: The index of the latest proposal forwarded by the peer. One of the peer's clients is waiting for it to
+        #: commit.
         self.awaited_index: Index = 0
-        #: Whether the peer has watchers, which wait for every commit.
+        #: Whether the peer has watchers, and therefore needs to be notified of every commit.
         self.is_awaited = False
-        #: Whether a deferred commit update is now due.
+        #: Whether it is time to send the peer a deferred commit index update.
         self.is_news_due = False
-        #: Whether the peer has not been sent any entries since the last tick.
+        #: True if no entries have been sent to the peer since the last tick.
         self.is_turn_due = False
         #: Whether the peer has responded since the last quorum check.
         self.recent_active = False
         #: Whether the peer reports that it is fit to lead (`fitness`).
         self.is_fit = True
-        #: The priority that the peer advertises. The next four fields are kept only while it is not 0 (`priority`).
+        #: The priority that the peer advertises. The next four fields are maintained only while it is nonzero (see
+        #: `priority`).
         self.priority = 0
-        #: The latest tick whose entries the peer is known to have completely, or None if there is none.
+        #: The latest tick for which the peer is known to have all of the leader's entries, or None if the peer has not
+        #: caught up yet.
         self.caught_up_at: Ticks | None = None
         #: The index that the peer must reach for ``caught_up_at`` to advance.
         self.goal_index: Index = 0
         #: The tick at which ``goal_index`` was the leader's last index.
         self.goal_at: Ticks = 0
-        #: The tick since which the peer has been fit and has kept up.
+        #: The tick at which the peer's current streak of being fit to lead and up to date began.
         self.steady_since: Ticks = 0
         self.is_learner = is_learner
-        #: Id of the peer's log while it is recovering, or 0 once it counts towards quorums
-        #: (`zetcd.core.raft.recovery`).
+        #: The peer's log id while it is recovering, or 0 once it counts toward quorums (`zetcd.core.raft.recovery`).
         self.recovering_log_id = 0
         #: The index that a recovering peer must reach to be admitted. It covers every entry that the peer may have
         #: acknowledged before it lost its log.
         self.admission_index: Index = 0
-        #: Whether the leader has recorded that the peer's older logs are superseded. If so, `admission_index` is the
-        #: first entry after that record.
+        #: Whether the leader has marked the peer's older logs as superseded. If so, `admission_index` is the index of
+        #: the first entry appended after that.
         self.is_recorded = False
-        #: Whether the probe has been sent and not answered; used only in PROBE.
+        #: Whether a probe has been sent and is awaiting a response. Used only in the PROBE state.
         self.is_probe_sent = False
-        #: Whether to send an `Append` to detect lost messages, without entries if the window is full. This is set when
-        #: the peer answers a heartbeat while entries are unacknowledged.
+        #: Whether an `Append` must be sent to detect lost messages. If the window is full, an empty one is sent. This
+        #: flag is set when the peer responds to a heartbeat while some entries are still unacknowledged.
         self.must_send = False
         #: The ``low`` index of the outstanding `LogRead`, or 0 if there is none.
         self.log_read_low: Index = 0
-        #: Index of the snapshot under way; 0 if there is none.
+        #: The index of the snapshot being transferred, or 0 if there is none.
         self.pending_snapshot: Index = 0
-        #: The snapshot index that the peer asked for in its last `HeartbeatResp`.
+        #: The snapshot index that the peer requested in its latest `HeartbeatResp`.
         self.wanted_snapshot: Index = 0
-        #: The snapshot that was offered last.
+        #: The snapshot most recently offered to the peer.
         self.offered: SnapshotMetadata | None = None
-        #: Index after which entries are kept for a peer that was sent a snapshot; 0 if none are kept.
+        #: The index after which entries are retained while the peer catches up from a snapshot, or 0 if none are being
+        #: retained.
         self.held_index: Index = 0
-        #: Index that the peer must reach by the end of this election timeout to count as caught up; 0 if not yet set.
+        #: The index that the peer must reach by the end of the current election timeout to be considered caught up, or
+        #: 0 if not set yet.
         self.held_goal: Index = 0
-        #: Number of consecutive election timeouts in which the peer was silent while entries were retained for it.
+        #: Number of consecutive election timeouts without a response from the peer while entries are being retained for
+        #: it.
         self.silent_periods = 0
         self.inflights = inflights
 
     @property
     def is_paused(self) -> bool:
-        """Whether sending entries to the peer is paused."""
+        """Whether replication to the peer is paused."""
         if self.log_read_low:
             return True
         if self.state is ProgressState.PROBE:
@@ -153,7 +160,7 @@ class Progress:
         return True
 
     def _enter(self, state: ProgressState) -> None:
-        """Switch the state and forget everything that belonged to the old one."""
+        """Switch to ``state`` and reset all fields that are specific to the previous state."""
         self.state = state
         self.is_probe_sent = False
         self.must_send = False
@@ -176,14 +183,14 @@ class Progress:
         self.sent_commit = min(self.sent_commit, self.next_index - 1)
 
     def become_snapshot(self, snapshot_index: Index) -> None:
-        """Wait for the snapshot at ``snapshot_index`` to arrive."""
+        """Enter SNAPSHOT, and pause replication while the snapshot at ``snapshot_index`` is being transferred."""
         self._enter(ProgressState.SNAPSHOT)
         self.pending_snapshot = snapshot_index
         self.next_index = snapshot_index + 1
         self.sent_commit = snapshot_index
 
     def maybe_update(self, index: Index) -> bool:
-        """Record that the peer has everything up to ``index``; return whether the match index advanced."""
+        """Record that the peer has all entries up to ``index``, and return whether the match index advanced."""
         if index <= self.match_index:
             return False
         self.match_index = index
@@ -193,17 +200,17 @@ class Progress:
         return True
 
     def maybe_decrease_to(self, rejected_index: Index, probe_index: Index) -> bool:
-        """Lower ``next_index`` because the peer rejected the entries after ``rejected_index``.
+        """Decrease ``next_index`` after the peer has rejected the entries that follow ``rejected_index``.
 
         Args:
-            rejected_index: the ``prev_index`` of the refused message.
-            probe_index: the highest index at which the logs may agree.
+            rejected_index: the ``prev_index`` of the rejected message.
+            probe_index: the highest index at which the logs could match.
 
         Returns:
             False if the rejection is stale, because it arrived out of order or predates a change of state.
         """
         if self.state is ProgressState.REPLICATE:
-            # Everything up to match_index is known to agree, so this answers an older message.
+            # The logs are known to match up to match_index, so a rejection at or below it must be stale.
             if rejected_index <= self.match_index:
                 return False
             self.next_index = self.match_index + 1
@@ -226,10 +233,11 @@ class Progress:
         self.silent_periods = 0
 
     def review_hold(self, committed: Index) -> None:
-        """Stop retaining entries if the peer has caught up or has been silent for too long.
+        """Stop retaining entries if the peer has caught up or has been unresponsive for too long.
 
-        This is called once per period (an election timeout). A peer has caught up if, at the end of a period, it has
-        everything that was committed at the start. The thesis uses the same test for a new server's last catch-up round
+        This method is called once per election timeout. A peer is considered caught up if, by the end of that period,
+        it has every entry that was committed at the start. The thesis uses the same test for a new server's final
+        catch-up round
         (§4.2.1).
         """
         if not self.held_index:

@@ -1,4 +1,4 @@
-"""How proposals enter the log: checked, refused, appended, or forwarded."""
+"""Validates proposals, and then rejects them, appends them to the log or forwards them to the leader."""
 
 from __future__ import annotations
 
@@ -16,7 +16,7 @@ if TYPE_CHECKING:
 
 
 def propose(r: Raft, proposals: Sequence[tuple[EntryType, bytes]]) -> RefusalReason | None:
-    """Append or forward ``proposals``, all or none. Return the reason for a refusal, or None."""
+    """Append or forward ``proposals`` atomically. Return the reason if they are rejected, or None on success."""
     if r.leader == 0:
         return RefusalReason.NO_LEADER
     if not r.is_leader:
@@ -31,8 +31,8 @@ def propose(r: Raft, proposals: Sequence[tuple[EntryType, bytes]]) -> RefusalRea
 
 
 def handle_forward_proposal(r: Raft, m: ForwardProposal) -> None:
-    """Append a follower's proposals. If they are refused, they are dropped and their proposer times out."""
-    # A proposal is forwarded only once, so that it cannot circulate.
+    """Append the proposals forwarded by a follower. Rejected proposals are dropped, so the proposer times out."""
+    # Never forward a proposal a second time, because that could create a forwarding loop.
     refusal = _refusal(r, m.proposals) if r.is_leader else RefusalReason.NO_LEADER
     if refusal is not None:
         r.drop(refusal)
@@ -44,13 +44,13 @@ def handle_forward_proposal(r: Raft, m: ForwardProposal) -> None:
 
 
 def _refusal(r: Raft, proposals: Sequence[tuple[EntryType, bytes]]) -> RefusalReason | None:
-    """Return why the leader must refuse ``proposals``, or None if it can accept them."""
+    """Return the reason why the leader must reject ``proposals``, or None if it can accept them."""
     if r.transferee:
         return RefusalReason.TRANSFERRING
     log = r.log
     options = r.options
     bytes_count = sum(len(data) + ENTRY_OVERHEAD_BYTES for _, data in proposals)
-    # An oversized proposal is accepted when nothing else is pending; otherwise it could never be accepted.
+    # Accept an oversized proposal if nothing else is pending, since it could never be accepted otherwise.
     if (
         log.uncommitted_bytes
         and log.uncommitted_bytes + bytes_count > options.uncommitted_bytes_max

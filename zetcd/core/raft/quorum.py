@@ -1,4 +1,4 @@
-"""Majority calculations on member ids and indexes, independent of messages."""
+"""Quorum calculations that operate on member ids and log indexes, independently of any message type."""
 
 from __future__ import annotations
 
@@ -12,26 +12,29 @@ if TYPE_CHECKING:
 
 
 class VoteResult(IntEnum):
-    """Outcome of an election so far."""
+    """The current outcome of an election."""
 
-    #: Neither the granted nor the refused votes are a majority yet.
+    #: More votes are needed to decide the election.
     PENDING = 0
     LOST = 1
     WON = 2
 
 
 def majority(voters_count: int) -> int:
-    """Return the number of votes that form a majority. With no voters it is 1, so it can never be reached."""
+    """Return the number of votes required for a majority.
+
+    If there are no voters, the result is 1, so a majority can never be reached.
+    """
     return voters_count // 2 + 1
 
 
 def committed_index(match_indexes: list[Index]) -> Index:
-    """Return the highest index that a majority has; 0 without voters.
+    """Return the highest index that is replicated on a majority of voters, or 0 if there are no voters.
 
     Args:
-        match_indexes: one for each voter, in any order; sorted in place.
+        match_indexes: each voter's match index, in any order. The list is sorted in place.
 
-    With the indexes sorted in descending order, this is the n-th index, where n is the size of a majority:
+    The result is the n-th highest index, where n is the size of a majority:
 
     >>> committed_index([5, 9, 2])
     5
@@ -45,7 +48,7 @@ def committed_index(match_indexes: list[Index]) -> Index:
 
 
 def vote_result(voters: Collection[NodeID], votes: Mapping[NodeID, bool]) -> VoteResult:
-    """Return the outcome of ``votes``; answers of non-voters are ignored."""
+    """Tally ``votes`` and return the outcome, ignoring any responses from non-voters."""
     needed = majority(len(voters))
     granted = sum(1 for voter in voters if votes.get(voter) is True)
     if granted >= needed:

@@ -1,7 +1,8 @@
-"""The state of one member, its role transitions, its clock, and the dispatch of messages.
+"""Implements a member's Raft state, role transitions, logical clock and message dispatch.
 
-The rules themselves are free functions over `Raft`, one module for each family of messages. None of
-them sends or stores anything: they append to the outboxes of `Raft`, which `RawNode.ready` empties.
+The protocol rules are plain functions that operate on `Raft`, grouped into one module per message family. These
+functions never send or persist anything. Instead, they append to the outboxes in `Raft`, and `RawNode.ready` drains the
+outboxes.
 """
 
 from __future__ import annotations
@@ -70,19 +71,20 @@ if TYPE_CHECKING:
 
 M = TypeVar("M", bound=PeerMessage)
 
-#: An alias for speed. Compiled code can use a constant directly, but has to look up an enum member each time.
+#: This alias is an optimization. Compiled code can use a constant directly, but has to look up an enum member on every
+#: access.
 _LEADER: Final = Role.LEADER
 
 
 class Raft:
-    """The whole state of one member.
+    """The complete Raft state of a single member.
 
     Invariants:
         * ``term`` never decreases; ``vote`` changes from 0 to a candidate once in a term (Raft
           §5.2).
-        * ``leader`` is set at most once in a term, though it may be forgotten.
-        * ``progress`` has an entry for each *other* member while leader, and is empty otherwise.
-        * Whatever is in ``messages`` depends only on what is durable; see `persistence`.
+        * ``leader`` is set at most once per term, although it may be cleared.
+        * On the leader, ``progress`` has an entry for every *other* member. In any other role it is empty.
+        * Everything queued in ``messages`` depends only on durable state; see `persistence`.
     """
 
     __slots__ = (
@@ -133,58 +135,63 @@ class Raft:
         self.options = options
         self.rng = rng
         self.trace = trace
-        # --- the state of Raft, Figure 2 ---
+        # --- Raft state (Figure 2) ---------
         #: The latest term seen. It is persisted before any response that depends on it is sent.
         self.term: Term = start.hard_state.term
-        #: The candidate voted for in ``term``, or 0 if there is none. It is persisted with ``term``.
+        #: The candidate that this member voted for in the current term, or 0 if it has not voted. This is persisted
+        #: together with ``term``.
         self.vote: NodeID = start.hard_state.vote
         self.role = Role.FOLLOWER
-        #: The leader of ``term``, or 0 if it is unknown.
+        #: The leader of the current term, or 0 if it is unknown.
         self.leader: NodeID = 0
         self.log = RaftLog(start, tail_bytes_max=options.log_tail_bytes_max)
         self.histories = Histories(options, start)
         self.persistence = Persistence(start.hard_state, start.life, self.histories.state)
-        #: The log's id, and whether the log may count towards a quorum. It is persisted like ``vote``.
+        #: The log id, and whether the log counts toward a quorum. This is persisted in the same way as ``vote``.
         self.life = start.life
         self.answers = Answers()
         self.old_logs = OldLogs(start)
 
         # --- membership ---
-        #: The members, as of ``conf_index``.
+        #: The cluster membership as of ``conf_index``.
         self.conf: ConfState = start.conf_state
-        #: The index up to which configuration changes are included in ``conf``.
+        #: ``conf`` reflects all configuration changes up to this index.
         self.conf_index: Index = start.applied_index
-        #: Leader only: no configuration change is accepted until this index is handed to the apply actor.
+        #: The leader rejects configuration changes until the entry at this index has been sent to the apply actor.
         self.pending_conf_index: Index = 0
-        #: Leader only: indexes of the changes in the log that are not part of ``conf`` yet, ascending.
+        #: Indexes of the configuration changes that are in the log but not yet in ``conf``, in ascending order. Used
+        #: only by the leader.
         self.open_changes: list[Index] = []
 
         # --- clock ---
-        #: Ticks since the last leader contact or granted vote. A leader counts from its last quorum check or transfer.
+        #: Ticks since this member last heard from the leader or granted a vote. On the leader, ticks since the last
+        #: quorum check or leadership transfer.
         self.election_elapsed: Ticks = options.initial_election_elapsed
         self.heartbeat_elapsed: Ticks = 0
-        #: A random timeout, chosen again at each change of role or term so that split votes do not repeat (§5.2).
+        #: The election timeout, randomized on every role or term change to avoid repeated split votes (§5.2).
         self.election_timeout: Ticks = self._draw_election_timeout()
-        #: Extra ticks to wait after ``election_timeout``, in favour of a member with a better log; see `election`.
+        #: Extra ticks to wait after ``election_timeout``, so that a member with a more up-to-date log can campaign
+        #: first; see `election`.
         self.deference: Ticks = 0
         #: The votes that this candidate has received. Its own vote is included once it is durable.
         self.votes: dict[NodeID, bool] = {}
 
         # --- leader ---
         self.progress: dict[NodeID, Progress] = {}
-        #: The first entry of the leader's term; None unless this member leads.
+        #: The first entry of the leader's term, or None if this member is not the leader.
         self.term_start: TermStart | None = None
-        #: Member that leadership is being handed to; 0 if there is none.
+        #: The target of the leadership transfer in progress, or 0 if there is none.
         self.transferee: NodeID = 0
         self.preference = Preference()
-        #: The newest snapshot that can be sent, or None if there is none yet.
+        #: The latest snapshot that is available to send to peers, or None if there is none yet.
         self.snapshot: SnapshotMetadata | None = start.snapshot if start.snapshot.index else None
 
         self.applying = Applying()
         self._load_what_apply_lacks(start)
         self.read_only = ReadOnly(options.read_round_seed)
         self.fitness = Fitness()
-        #: Whether this node's clients wait for every commit. Each heartbeat response reports it to the leader.
+        #: Whether this node has clients waiting on every commit. This flag is sent to the leader in each heartbeat
+        #: response.
         self.is_awaited = False
 
         # --- outboxes, emptied by RawNode.ready ---
@@ -197,7 +204,7 @@ class Raft:
         old_logs.start(self)
 
     def _load_what_apply_lacks(self, start: RaftStart) -> None:
-        """Start from the snapshot if the log no longer has the entries that the store needs."""
+        """Load the snapshot if the entries that the store is missing are no longer in the log."""
         if start.applied_index < self.log.snapshot_index:
             snapshot = start.snapshot
             refill.load_or_ask(self, snapshot, start.missing_index)
@@ -207,30 +214,30 @@ class Raft:
 
     @property
     def is_leader(self) -> bool:
-        """Whether this member leads ``term``."""
+        """Whether this member is the leader of the current term."""
         return self.role is _LEADER
 
     @property
     def is_learner(self) -> bool:
-        """Whether this member receives the log without a vote."""
+        """Whether this member replicates the log but does not vote."""
         return self.node_id in self.conf.learners
 
     @property
     def is_voter(self) -> bool:
-        """Whether this member counts in quorums."""
+        """Whether this member counts toward the quorum."""
         return self.node_id in self.conf.voters
 
     @property
     def is_alone(self) -> bool:
-        """Whether this member is the only voter, and so has no other member to wait for."""
+        """Whether this member is the only voter, and therefore forms a quorum by itself."""
         return self.conf.voters == (self.node_id,)
 
-    # --- changes of role ------------------------------------------------------------------------
+    # --- role transitions -----------------------------------------------------------------------
 
     def _reset(self, term: Term) -> None:
-        """Reset the state of the previous role. If ``term`` is newer, also reset the state of the previous term."""
+        """Clear the role-specific state. If ``term`` is a new term, also clear the per-term state."""
         if term != self.term:
-            assert term > self.term, "terms never decrease"
+            assert term > self.term, "the term must never decrease"
             self.term = term
             self.vote = 0
             self.deference = 0
@@ -249,7 +256,7 @@ class Raft:
         self.histories.answers = {}
 
     def set_leader(self, leader: NodeID) -> None:
-        """Record the leader. If it has changed, refuse the reads that are waiting."""
+        """Set the current leader, and reject all pending reads if the leader has changed."""
         if leader != self.leader:
             read_only.refuse_all(self)
             self.leader = leader
@@ -260,7 +267,7 @@ class Raft:
                 self.say(f"leader is {leader:x}")
 
     def become_follower(self, term: Term, leader: NodeID) -> None:
-        """Follow ``leader`` in ``term``. The leader is 0 if it is not known yet."""
+        """Become a follower of ``leader`` in ``term``. Pass 0 for ``leader`` if it is not known yet."""
         if self.role is Role.FOLLOWER and term == self.term:
             self.set_leader(leader)
             return
@@ -279,7 +286,7 @@ class Raft:
         self.say("became pre-candidate")
 
     def become_candidate(self) -> None:
-        """Enter the next term as a candidate that votes for itself (Raft §5.2)."""
+        """Become a candidate. The member increments its term and votes for itself (Raft §5.2)."""
         assert self.role is not Role.LEADER
         self._reset(self.term + 1)
         self.role = Role.CANDIDATE
@@ -298,7 +305,7 @@ class Raft:
                 self.progress[peer] = self.new_progress(is_learner=peer in self.conf.learners)
 
     def new_progress(self, *, is_learner: bool) -> Progress:
-        """Return the progress of a peer whose log is not known."""
+        """Return the initial replication progress for a peer whose log state is unknown."""
         options = self.options
         window = Inflights(
             messages_max=options.inflight_messages_max, bytes_max=options.inflight_bytes_max
@@ -306,7 +313,7 @@ class Raft:
         return Progress(next_index=self.log.last_index + 1, is_learner=is_learner, inflights=window)
 
     def _draw_election_timeout(self) -> Ticks:
-        """Return a timeout in ``[election_ticks, 2 * election_ticks)`` (Raft §5.2)."""
+        """Return a random timeout in ``[election_ticks, 2 * election_ticks)`` (Raft §5.2)."""
         ticks = self.options.election_ticks
         return self.rng.randint(ticks, 2 * ticks - 1)
 
@@ -317,12 +324,12 @@ class Raft:
         self.dropped[reason] = self.dropped.get(reason, 0) + 1
 
     def say(self, text: str) -> None:
-        """Report a rare event."""
+        """Write a trace message for an infrequent event, if tracing is enabled."""
         if self.trace is not None:
             self.trace(f"{self.node_id:x} at term {self.term}: {text}")
 
     def check(self) -> None:
-        """Assert every invariant."""
+        """Assert that all invariants hold."""
         self.log.check()
         self.persistence.check(self)
         self.read_only.check(self)
@@ -333,14 +340,18 @@ class Raft:
         assert (
             self.options.election_ticks <= self.election_timeout < 2 * self.options.election_ticks
         )
-        assert self.deference == 0 or self.leader == 0, "a member with a leader does not defer"
+        assert self.deference == 0 or self.leader == 0, (
+            "deference must be 0 while a leader is known"
+        )
         self.applying.check()
-        assert not set(self.conf.voters) & set(self.conf.learners), "a learner is not a voter"
+        assert not set(self.conf.voters) & set(self.conf.learners), (
+            "a member cannot be both a voter and a learner"
+        )
         if self.role is Role.LEADER:
             members = sorted({*self.conf.voters, *self.conf.learners} - {self.node_id})
             assert sorted(self.progress) == members
-            assert self.is_voter, "only voters lead"
-            assert not self.life.is_mute, "a recovering member does not lead"
+            assert self.is_voter, "the leader must be a voter"
+            assert not self.life.is_mute, "a recovering member must not be the leader"
         else:
             assert not self.progress
             assert self.transferee == 0
@@ -376,16 +387,17 @@ def tick(r: Raft) -> None:
             election.hand_over_if_due(r)
     elif r.election_elapsed >= r.election_timeout + r.deference or r.is_alone:
         if election.awaits_own_vote(r):
-            # Keep the timer running. The time that the vote takes to sync extends the timeout; see `election`.
+            # Keep the timer running, because the timeout is extended by the time it takes to persist this member's
+            # vote; see `election`.
             return
-        # Reset even if not allowed to campaign, so that the next try is a whole timeout away.
+        # Reset the timer even if this member cannot campaign, so that it waits a full timeout before trying again.
         r.election_elapsed = 0
         r.deference = 0
         if not fitness.holds_back(r) and r.persistence.is_state_durable(r):
             election.campaign_by_timeout(r)
         if r.role is Role.FOLLOWER:
-            # This member did not campaign. Forget the silent leader anyway, so that other candidates can get this
-            # member's vote.
+            # Clear the unresponsive leader even though no campaign was started, so that this member can vote for other
+            # candidates.
             r.set_leader(0)
 
 
@@ -393,7 +405,7 @@ def tick(r: Raft) -> None:
 
 
 def _row(kind: type[M], handler: Callable[[Raft, M], None]) -> tuple[type, Handler]:
-    """Return one row of `HANDLERS`. This is the only place that casts a handler's message type."""
+    """Build an entry for `HANDLERS`. This is the only place where a handler's message type is cast."""
     return kind, cast("Handler", handler)
 
 
@@ -403,7 +415,7 @@ def _handle_greeting(r: Raft, m: Greeting) -> None:
         step(r, held)
 
 
-#: The handler of each message, once the term has been dealt with. Every `PeerMessage` has a row.
+#: Maps every `PeerMessage` type to its handler. Handlers run after the message's term has been checked.
 HANDLERS: Final[dict[type, Handler]] = dict(
     (
         _row(PreVote, election.handle_pre_vote),
@@ -428,12 +440,12 @@ HANDLERS: Final[dict[type, Handler]] = dict(
     )
 )
 
-#: Messages that only the leader of their term sends.
+#: Message types that only a leader sends.
 _FROM_LEADER: Final = frozenset({Append, Heartbeat, InstallSnapshot})
 
 
 def step(r: Raft, message: PeerMessage) -> None:
-    """Process one message: check its history, then its term (Raft §5.1), and then handle it."""
+    """Check a message's history id and term (Raft §5.1), and then dispatch it to its handler."""
     if message.to != r.node_id:
         return
     kind = type(message)
@@ -443,7 +455,8 @@ def step(r: Raft, message: PeerMessage) -> None:
         if not history.admits(r, cast("StampedMessage", message)):
             return
         if r.life.is_mute and r.life.restored_revision:
-            # A restored member ignores Raft messages until all founders have confirmed that they have the same store.
+            # A member restored from a backup ignores Raft messages until all founders have confirmed that they have the
+            # same data.
             return
         if message.term > r.term:
             if not _admit_newer_term(r, message):
@@ -454,38 +467,41 @@ def step(r: Raft, message: PeerMessage) -> None:
 
 
 def _admit_newer_term(r: Raft, message: PeerMessage) -> bool:
-    """Step down if a message's newer term requires it, and return whether to handle the message."""
+    """Step down if necessary on receiving a message from a newer term, and return whether to handle it."""
     if isinstance(message, (Vote, PreVote)) and election.is_protected_by_lease(r, message):
         return False
     if isinstance(message, PreVote):
-        # A pre-vote only asks about a future term (thesis §9.6). Entering it would disturb the leader.
+        # A pre-vote only proposes a future term (thesis §9.6). Advancing to that term would disrupt the leader.
         return True
     if isinstance(message, PreVoteResp) and not message.rejected:
-        # A granted pre-vote echoes the future term that was asked about.
+        # A response that grants a pre-vote echoes the future term from the request.
         return True
     r.become_follower(message.term, message.sender if type(message) in _FROM_LEADER else 0)
     return True
 
 
 def _admit_older_term(r: Raft, message: PeerMessage) -> bool:
-    """Return whether to handle a message from an older term. If not, send the current term where needed."""
+    """Return whether to handle a message from an older term.
+
+    Some messages that are not handled still get a response, so that the sender learns the current term.
+    """
     kind = type(message)
     if kind is ForwardProposal:
         # A proposal is valid even if its sender's term is outdated.
         return True
     options = r.options
     if kind in (Append, Heartbeat) and (options.check_quorum or options.pre_vote):
-        # The sender is a leader of an older term. With check-quorum, the others ignore this member's candidacy
-        # while they hear that leader, so this member could never rejoin. Sending the newer term makes the leader
-        # step down, and the next election brings all members to one term.
+        # The sender is the leader of an older term. With check-quorum enabled, the other members ignore this member's
+        # vote requests as long as they hear from that leader, so this member could never rejoin. Responding with the
+        # newer term forces the leader to step down, and the next election moves all members to the same term.
         answer = AppendResp(r.node_id, message.sender, r.term, 0)
         persistence.send_answer(r, answer)
     elif isinstance(message, PreVote):
-        # Tell the candidate the newer term. Otherwise it could never win, and would ask forever.
+        # Respond with the newer term. Otherwise the candidate could never win, and would keep retrying forever.
         persistence.send_answer(r, election.refuse_pre_vote(r, message))
     elif isinstance(message, Vote):
-        # Tell the candidate the newer term (Raft §5.1, RequestVote 1), or elections can livelock: member A has
-        # the longer log but an older term. Member B cannot win and does not ask A for its vote, yet keeps
-        # raising the term. Without this answer each campaign of A would be behind again.
+        # Respond with the newer term (Raft §5.1, RequestVote 1) to prevent an election livelock. Suppose that member A
+        # has the longer log but an older term, while member B cannot win and never requests A's vote, but keeps
+        # incrementing the term. Without this response, A would always campaign with a stale term.
         persistence.send_answer(r, election.refuse_vote(r, message))
     return False

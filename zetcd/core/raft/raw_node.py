@@ -1,4 +1,4 @@
-"""The public interface of the core: the methods that an actor calls, and `Ready` as the only output.
+"""The public interface of the Raft core, which takes input through methods and returns output in `Ready`.
 
 No method blocks, and nothing takes effect outside the core until `ready` is called. Use the core from one thread. Pass
 in any number of inputs, then call `ready` once and perform the actions that it returns.
@@ -50,11 +50,11 @@ T = TypeVar("T")
 
 
 class RawNode:
-    """One member's raft core.
+    """The Raft core of a single member.
 
     Invariants:
         * `step` safely accepts any `PeerMessage`, in any order and any number of times.
-        * Each entry is handed to the wal actor once and to the apply actor once, in order.
+        * Each entry is sent exactly once to the wal actor and exactly once to the apply actor, in log order.
         * `ready` never returns the same output twice.
     """
 
@@ -69,13 +69,13 @@ class RawNode:
     ) -> None:
         """Build the core from the recovered state. ``rng`` randomizes the election timeouts."""
         self._raft = Raft(options, start, rng, trace)
-        #: The soft state as last reported; None makes the first `Ready` report it.
+        #: The most recently reported soft state. It starts as None so that the first `Ready` includes the soft state.
         self._soft_state: SoftState | None = None
 
     # --- inputs ---------------------------------------------------------------------------------
 
     def step(self, message: PeerMessage) -> None:
-        """Consume a message from a peer, or a response from the wal actor that is addressed to this node."""
+        """Process a message from a peer, or a response from the wal actor that is addressed to this node."""
         step(self._raft, message)
 
     def tick(self) -> None:
@@ -83,19 +83,20 @@ class RawNode:
         tick(self._raft)
 
     def idle_ticks(self) -> int:
-        """Return how many upcoming ticks can be postponed, provided that no input arrives."""
+        """Return how many ticks the caller can sleep through, provided that no input arrives."""
         return idle.idle_ticks(self._raft)
 
     def propose(self, proposals: Sequence[tuple[EntryType, bytes]]) -> RefusalReason | None:
-        """Append ``proposals`` to the log, all or none, or forward them to the leader.
+        """Append ``proposals`` to the log atomically, or forward them to the leader.
 
         Returns:
-            The reason for a refusal, or None if they were accepted. Accepted proposals may still fail to commit.
+            The reason why the proposals were rejected, or None if they were accepted. Accepted proposals may still fail
+            to commit.
         """
         return proposal.propose(self._raft, proposals)
 
     def step_forwarded(self, message: ForwardProposal) -> RefusalReason | None:
-        """Handle forwarded proposals like `step`, but return the reason for a refusal so that they can be retried."""
+        """Handle forwarded proposals like `step`, but return any rejection reason so that the caller can retry."""
         dropped = self._raft.dropped
         dropped.clear()
         step(self._raft, message)
@@ -111,18 +112,21 @@ class RawNode:
     def transfer_leader(self, target: NodeID = 0) -> None:
         """Transfer leadership to ``target``, or forward the request to the leader.
 
-        If ``target`` is 0, the best voter is chosen by fitness, priority and log length.
+        If ``target`` is 0, the best voter is chosen based on its fitness to lead, priority and log length.
 
-        Ignored if there is no leader, or ``target`` is not a voter or already leads.
+        The request is ignored if there is no leader, or if ``target`` is not a voter or is already the leader.
         """
         election.request_transfer(self._raft, target)
 
     def set_awaited(self, *, is_awaited: bool) -> None:
-        """Set whether this node's clients wait for every commit. If so, the leader sends commit updates at once."""
+        """Set whether this node has clients waiting on every commit.
+
+        If it does, the leader sends commit index updates to this node immediately.
+        """
         self._raft.is_awaited = is_awaited
 
     def set_fit(self, *, is_fit: bool) -> None:
-        """Set whether this node's other actors are working. If they are not, the node is unfit to lead (`fitness`)."""
+        """Set whether this node's other actors are healthy. If not, the node is unfit to lead (see `fitness`)."""
         self._raft.fitness.is_able = is_fit
 
     def campaign(self) -> None:
@@ -130,15 +134,15 @@ class RawNode:
         election.campaign_by_timeout(self._raft)
 
     def applied(self, index: Index) -> None:
-        """Record that all entries up to ``index`` are applied."""
+        """Record that all entries up to ``index`` have been applied."""
         applying.note_applied(self._raft, index)
 
     def resume_apply(self, state: ApplyState) -> None:
-        """Record that the apply actor has restarted at ``state``, and hand out the later entries again."""
+        """Record that the apply actor has restarted from ``state``, and resend the entries after that point."""
         applying.resume(self._raft, state)
 
     def log_read(self, response: LogReadResp) -> None:
-        """Consume the wal actor's answer to one of `Ready.log_reads`."""
+        """Process the wal actor's response to a request from `Ready.log_reads`."""
         if response.target == 0:
             applying.handle_log_read(self._raft, response)
         else:
@@ -149,7 +153,10 @@ class RawNode:
         replication.report_unreachable(self._raft, peer)
 
     def meet(self, sender: NodeID, greeting: Greeting | None, *, is_of_cluster: bool) -> None:
-        """Process the greeting in a member's introduction. It is None for versions 0.1.0 and 0.2.0."""
+        """Process the greeting that a member sends to introduce itself.
+
+        ``greeting`` is None if the sender runs version 0.1.0 or 0.2.0.
+        """
         r = self._raft
         if not is_of_cluster:
             history.meet_foreign(r, greeting or history.greeting_of_old_version(r, sender))
@@ -159,51 +166,52 @@ class RawNode:
             step(r, greeting)
 
     def admits(self, offer: InstallSnapshot) -> bool:
-        """Return whether an offered snapshot belongs to this log's history.
+        """Return whether an offered snapshot belongs to the same cluster history as this member's log.
 
-        If that is not known yet, return False. The leader will repeat the offer.
+        Return False if the snapshot's history is not known yet. The leader will offer the snapshot again.
         """
         r = self._raft
         is_admitted = self.history.divergence is None and history.admits(r, offer)
-        # Discard the offer if it was held back, or it would be handled later without the snapshot being fetched.
+        # Discard the offer if it was deferred. Otherwise it would be handled later without the snapshot having been
+        # fetched.
         r.histories.held.pop(offer.sender, None)
         if is_admitted:
             divergence.check_offer(r, offer)
         return is_admitted and self.history.divergence is None
 
     def needs_snapshot(self, snapshot: SnapshotMetadata) -> bool:
-        """Whether ``snapshot`` must be fetched before its `InstallSnapshot` is passed to `step`."""
+        """Return whether ``snapshot`` must be fetched before its `InstallSnapshot` is passed to `step`."""
         r = self._raft
         return follower.needs_snapshot(r, snapshot) or refill.is_wanted(r, snapshot)
 
     @property
     def wants_snapshot(self) -> bool:
-        """Whether the store needs a snapshot although the log does not (`refill`)."""
+        """Whether a snapshot is needed to rebuild the store, even though the log is intact (see `refill`)."""
         return self._raft.applying.wanted_snapshot != 0
 
     @property
     def has_no_source(self) -> bool:
-        """Whether the store needs a snapshot that cannot arrive, because this member is the only voter."""
+        """Whether the store needs a snapshot but there is no other voter to send one."""
         return refill.has_no_source(self._raft)
 
     def checkpoint_due(self) -> Index:
-        """Return the minimum index of the checkpoint that a peer awaits from this leader; 0 if no peer waits."""
+        """Return the minimum checkpoint index that peers need from this leader, or 0 if no peer is waiting."""
         return refill.checkpoint_due(self._raft)
 
     def report_snapshot(self, peer: NodeID, *, is_ok: bool) -> None:
-        """Note how the transfer of a snapshot to ``peer`` ended."""
+        """Record the result of sending a snapshot to ``peer``."""
         replication.report_snapshot(self._raft, peer, is_ok=is_ok)
 
     def snapshot_failed(self, offer: InstallSnapshot) -> None:
-        """Tell the leader that the snapshot that it offered could not be fetched."""
+        """Notify the leader that the offered snapshot could not be fetched."""
         follower.refuse_snapshot(self._raft, offer)
 
     def snapshot_available(self, snapshot: SnapshotMetadata) -> None:
-        """Note that ``snapshot`` is durable and can be sent in place of compacted entries."""
+        """Record that ``snapshot`` is durable and can be sent in place of compacted entries."""
         replication.note_snapshot(self._raft, snapshot)
 
     def compact(self, index: Index) -> Index:
-        """Discard the log up to ``index``, but only entries that are applied and covered by a snapshot.
+        """Compact the log up to ``index``, discarding only applied entries that are covered by a snapshot.
 
         Returns:
             The index up to which the log is now compacted.
@@ -211,13 +219,13 @@ class RawNode:
         return replication.compact_log(self._raft, index)
 
     def release_index(self) -> Index:
-        """Return the index up to which the log may be released on disk, and then compacted (`log_hold`)."""
+        """Return the index up to which the log can be removed from disk and then compacted (see `log_hold`)."""
         return log_hold.release_index(self._raft)
 
     # --- outputs --------------------------------------------------------------------------------
 
     def has_ready(self) -> bool:
-        """Whether `ready` would return anything."""
+        """Return whether `ready` has any work to return."""
         r = self._raft
         return (
             bool(r.messages)
@@ -233,10 +241,10 @@ class RawNode:
         )
 
     def ready(self) -> Ready:
-        """Return everything to persist, send, apply and report since the last call.
+        """Return everything that has become ready to persist, send, apply or report since the last call.
 
-        Work beyond a turn's limit (`RaftOptions.apply_bytes_max`) is deferred, so call again if `Ready.has_more` is
-        set. The `Ready` is empty if there is nothing to do.
+        Work that exceeds the per-call limit (`RaftOptions.apply_bytes_max`) is deferred, so call this method again if
+        `Ready.has_more` is set. The returned `Ready` is empty if there is nothing to do.
         """
         r = self._raft
         # Do this before collecting messages. A membership change can commit more entries by shrinking the quorum, start
@@ -249,7 +257,8 @@ class RawNode:
             election.hand_over_if_due(r)
         read_only.start_round(r)
         replication.send_appends(r)
-        # This comes last, because it collects the entries, hard state and responses from the steps above.
+        # This step must come last, because it collects the entries, hard state and responses produced by the earlier
+        # steps.
         append = persistence.take_storage_append(r)
         soft_state = self._changed_soft_state()
         if soft_state is not None:
@@ -268,7 +277,7 @@ class RawNode:
         )
 
     def _changed_soft_state(self) -> SoftState | None:
-        """Return the soft state if it differs from what was last reported."""
+        """Return the soft state if it has changed since it was last reported, or None otherwise."""
         r = self._raft
         old = self._soft_state
         is_learner = r.is_learner
@@ -303,20 +312,20 @@ class RawNode:
 
     @property
     def is_leader(self) -> bool:
-        """Whether this member leads its term."""
+        """Whether this member is the leader of the current term."""
         return self._raft.is_leader
 
     @property
     def is_fit(self) -> bool:
-        """Whether this member could do a leader's work (`fitness`)."""
+        """Whether this member is healthy enough to act as the leader (see `fitness`)."""
         return fitness.is_fit(self._raft)
 
     def unfit_reason(self) -> str:
-        """Return why the raft core considers this member unfit to lead, or "" if it has no reason."""
+        """Return the reason why the Raft core considers this member unfit to lead, or "" if there is none."""
         return fitness.reason(self._raft)
 
     def take_preferred(self) -> NodeID:
-        """Return and clear the target of the last priority transfer, or 0 if there is none."""
+        """Return and clear the target of the latest priority-based leadership transfer (0 if there is none)."""
         preference = self._raft.preference
         target, preference.yielded_to = preference.yielded_to, 0
         return target
@@ -328,33 +337,33 @@ class RawNode:
 
     @property
     def last_index(self) -> Index:
-        """The index of the last entry of the log, durable or not."""
+        """The index of the last log entry, whether or not it has been persisted."""
         return self._raft.log.last_index
 
     @property
     def history(self) -> HistoryState:
-        """This member's history state, including any older history that was found to list this member."""
+        """This member's cluster history state, including any older history in which it was found to be a member."""
         return self._raft.histories.state
 
     @property
     def must_stop(self) -> bool:
         """Whether this member must stop because it bootstrapped an empty cluster while an older one exists.
 
-        This becomes true only once the finding is durable.
+        The property becomes true only after the discovery of the older cluster has been persisted.
         """
         r = self._raft
         return history.must_stop(r) and r.persistence.is_state_durable(r)
 
     def foreign(self) -> tuple[Greeting, ...]:
-        """Return the greetings of the members of other histories that have recently sent messages."""
+        """Return the greetings from recently seen members that belong to a different cluster history."""
         return tuple([each.greeting for each in self._raft.histories.foreign.values()])
 
     def is_foreign(self, sender: NodeID) -> bool:
-        """Whether the last message from ``sender`` belonged to another history."""
+        """Return whether the latest message from ``sender`` belonged to a different cluster history."""
         return sender in self._raft.histories.foreign
 
     def greeting_of(self, sender: NodeID) -> Greeting | None:
-        """Return the last greeting of ``sender`` if its history is foreign or has no id; otherwise None."""
+        """Return the latest greeting from ``sender`` if its history is foreign or has no id, or None otherwise."""
         known = self._raft.histories
         foreign = known.foreign.get(sender)
         return known.accepted.get(sender) if foreign is None else foreign.greeting
@@ -364,28 +373,29 @@ class RawNode:
         return history.greeting_for(self._raft, peer)
 
     def may_remove(self, greeting: Greeting | None) -> bool:
-        """Whether to trust the sender of ``greeting`` when it reports that this member was removed."""
+        """Return whether to trust a report from the sender of ``greeting`` that this member has been removed."""
         return history.may_remove(self._raft, greeting)
 
     @property
     def is_conf_settled(self) -> bool:
         """Whether every proposed configuration change that this member knows of has been applied.
 
-        On a leader this means that no change is in progress, not even one from an earlier leader.
+        On the leader, a true value means that no configuration change is in progress, including any proposed by a
+        previous leader.
         """
         r = self._raft
         return max(r.conf_index, r.pending_conf_index) <= r.log.applied
 
     def new_log(self) -> recovery.NewLog | None:
-        """Return the recovery status of this member's new log, or None if the log already counts towards quorums."""
+        """Return the recovery status of this member's new log, or None if it already counts toward the quorum."""
         return recovery.new_log(self._raft)
 
     def awaited_appends(self) -> list[AwaitedAppend]:
-        """Return the oldest unanswered message of each follower; empty unless this member leads."""
+        """Return the oldest unacknowledged message sent to each follower. The list is empty on a non-leader."""
         return replication.awaited_appends(self._raft)
 
     def status(self) -> CoreStatus:
-        """Return the status of the whole core."""
+        """Return the current status of the Raft core."""
         r = self._raft
         log = r.log
         return CoreStatus(
@@ -416,26 +426,26 @@ class RawNode:
         )
 
     def check(self) -> None:
-        """Assert every invariant of the core; linear in the size of the log tail."""
+        """Assert that all of the core's invariants hold. The cost is linear in the size of the log tail."""
         self._raft.check()
 
 
 def _drain(outbox: list[T]) -> tuple[T, ...]:
-    """Return what is in ``outbox`` and empty it."""
+    """Remove and return all items in ``outbox``."""
     taken = tuple(outbox)
     outbox.clear()
     return taken
 
 
 def _drain_messages(r: Raft) -> tuple[PeerMessage, ...]:
-    """Return the messages for peers, stamped, and empty their outbox."""
+    """Remove and return all outgoing peer messages, stamped with this member's history id or log id."""
     taken = history.stamped(r, r.messages)
     r.messages.clear()
     return taken
 
 
 def _drain_counts(counts: dict[RefusalReason, int]) -> tuple[tuple[RefusalReason, int], ...]:
-    """Return ``counts`` and empty it."""
+    """Remove and return all items in ``counts``."""
     taken = tuple(counts.items())
     counts.clear()
     return taken

@@ -1,20 +1,22 @@
-"""Linearizable reads without the log: ReadIndex (Raft §8, thesis §6.4).
+"""Implements ReadIndex, which serves linearizable reads without log writes (Raft §8, thesis §6.4).
 
-A read is linearizable if it sees everything that was committed when it was asked for. The leader
-notes its commit index, makes sure with one round of heartbeats that no other leader had taken over
-by then, and answers with that index. The member that asked waits until it is applied and reads its own
-state machine.
+A read is linearizable if it observes everything that was committed before the read was issued. The leader records its
+commit index, sends a round of heartbeats to confirm that it was still the leader at that point, and responds with the
+index. The requesting member waits until it has applied that index, and then reads from its own state machine.
 
-* One round confirms all waiting reads. At most one round is in progress, and reads that arrive meanwhile wait for the
-  next. A follower also batches the reads that it forwards.
-* A round asks only the peers that confirmed the previous one. At the next tick the other peers are asked too, and the
-  following round asks all of them. So the fastest peers are used, and a failed peer delays reads by one tick.
-* A forwarded read counts as the follower's acknowledgement, because the follower was still in the leader's term when
-  the read arrived. If the two are a majority, as in a cluster of three, no round is needed. This applies only after the
-  leader's first heartbeat, from which a member would learn that its log is outdated.
-* A node never reuses a round's id, so a late response cannot confirm another round.
-* Reads wait until the leader has committed an entry in its term, and so knows the commit index (Raft §8).
-* When the leader or the term changes, all waiting reads are refused.
+* A single heartbeat round confirms all pending reads. Only one round runs at a time, and reads that arrive during a
+  round wait for the next one. Followers also batch the reads that they forward.
+* Each round initially contacts only the peers that confirmed the previous round. On the next tick, the remaining peers
+  are contacted as well, and the following round goes to all peers. As a result, reads are confirmed by the fastest
+  peers, and a peer failure delays reads by one tick.
+* A forwarded read counts as an acknowledgment from the follower, because the follower was still in the leader's term
+  when the read arrived. If the leader and that follower form a majority, as they do in a three-member cluster, no
+  heartbeat round is needed. This shortcut applies only after the follower has received the leader's first heartbeat,
+  which would have revealed an outdated log.
+* A node never reuses a round id, so a late response cannot confirm the wrong round.
+* Reads are delayed until the leader has committed an entry in its own term, because only then does it know the commit
+  index (Raft §8).
+* All pending reads are rejected when the leader or the term changes.
 """
 
 from __future__ import annotations
@@ -32,9 +34,9 @@ if TYPE_CHECKING:
 
 
 class ReadRequest(NamedTuple):
-    """One read that waits at the leader."""
+    """A read request that is pending on the leader."""
 
-    #: Id of the member that asked, which is this node for local reads.
+    #: The id of the requesting member. For a local read, this is the node's own id.
     origin: NodeID
     context: int
 
@@ -51,8 +53,8 @@ class ReadOnly:
     """The state of all pending ReadIndex requests.
 
     Invariants:
-        * ``round_id`` is not 0 exactly while a round is under way, and rises from round to round.
-        * A leader forwards nothing; others have no round and no requests.
+        * ``round_id`` is nonzero if and only if a round is in progress, and it increases with each round.
+        * The leader never forwards reads, and only the leader has an active round or queued requests.
     """
 
     __slots__ = (
@@ -73,52 +75,54 @@ class ReadOnly:
     )
 
     def __init__(self, round_seed: int) -> None:
-        """Start with no reads; the first round has the id ``round_seed + 1``."""
+        """Initialize with no pending reads. Round ids start at ``round_seed + 1``."""
         self.last_id = round_seed
-        #: Ticks since the start, used only for read timeouts.
+        #: Ticks since startup, used only for read timeouts.
         self.now: Ticks = 0
         # --- leader ---
-        #: Reads that wait for the next round.
+        #: Reads that are queued for the next round.
         self.waiting: list[ReadRequest] = []
-        #: When the oldest waiting read arrived.
+        #: The tick at which the oldest queued read arrived.
         self.waiting_since: Ticks = 0
-        #: Id of the current round; 0 if there is none.
+        #: The id of the current round, or 0 if no round is in progress.
         self.round_id = 0
         #: The commit index at the start of the current round.
         self.index: Index = 0
-        #: The reads that the current round confirms.
+        #: The reads being confirmed by the current round.
         self.requests: list[ReadRequest] = []
         #: The members that have acknowledged the current round.
         self.acknowledged: set[NodeID] = set()
         #: The tick at which the current round times out.
         self.deadline: Ticks = 0
-        #: Voters that the current round has not asked.
+        #: Voters that have not been sent a heartbeat in the current round.
         self.unasked: list[NodeID] = []
-        #: The members that confirmed the previous round, which the next round asks first. Each tick clears the set.
+        #: The members that confirmed the previous round. The next round contacts them first. The set is cleared on
+        #: every tick.
         self.quickest: set[NodeID] = set()
         # --- follower ---
         #: The contexts of the reads that have not been forwarded to the leader yet.
         self.to_forward: list[int] = []
-        #: Rounds that were forwarded to the leader, in the order of their ids.
+        #: Batches of reads that have been forwarded to the leader, ordered by round id.
         self.forwarded: deque[ForwardedRound] = deque()
-        #: Whether a heartbeat from the current leader has confirmed that this log lacks no acknowledged entries.
+        #: Whether a heartbeat from the current leader has confirmed that this member still has all the entries it
+        #: acknowledged.
         self.has_heard_leader = False
 
     def next_id(self) -> int:
-        """Return an id that was never used before."""
+        """Return a new, unique round id."""
         self.last_id += 1
         return self.last_id
 
     @property
     def count(self) -> int:
-        """Number of reads that wait, here or at the leader."""
+        """The number of pending reads, including those forwarded to the leader."""
         asked = sum(len(forwarded.contexts) for forwarded in self.forwarded)
         return len(self.waiting) + len(self.requests) + len(self.to_forward) + asked
 
     def check(self, r: Raft) -> None:
         """Assert the invariants."""
         ids = [forwarded.round_id for forwarded in self.forwarded]
-        assert ids == sorted(set(ids)), "ids must ascend"
+        assert ids == sorted(set(ids)), "round ids must be strictly increasing"
         assert self.round_id == 0 or self.round_id <= self.last_id
         assert (self.round_id != 0) == bool(self.requests)
         assert self.count <= r.options.reads_waiting_max
@@ -129,11 +133,11 @@ class ReadOnly:
         assert self.index <= r.log.committed
 
 
-# --- asking -------------------------------------------------------------------------------------
+# --- read requests ------------------------------------------------------------------------------
 
 
 def read_index(r: Raft, context: int) -> None:
-    """Accept a read from this node."""
+    """Handle a read index request from this node."""
     if r.leader == 0:
         _refuse(r, context, RefusalReason.NO_LEADER)
     elif r.read_only.count >= r.options.reads_waiting_max:
@@ -145,17 +149,18 @@ def read_index(r: Raft, context: int) -> None:
 
 
 def handle_forward_read_index(r: Raft, m: ForwardReadIndex) -> None:
-    """Accept another member's reads, and answer at once if the two members form a majority.
+    """Handle forwarded reads, responding immediately if the sender and this leader form a majority.
 
-    The first leader of a later term needs a majority of votes before it commits anything, so it needs the vote of
-    one of these two members. The other member had not given it when the reads arrived, or it would not have sent
-    this message in the current term. This member has not given it yet. So this leader has committed everything that
-    was committed before the reads arrived; see docs/decisions/0008-read-index.md.
+    An immediate response is safe because the first leader of any later term must win a majority before it can commit
+    anything, which requires a vote from either the sender or this leader. The sender had not cast such a vote when the
+    reads arrived, or it would not have sent this message in the current term. This leader has not cast one either. Its
+    commit index therefore covers everything that was committed before the reads arrived; see
+    docs/decisions/0008-read-index.md.
     """
     progress = r.progress.get(m.sender)
     if progress is not None:
-        # The peer is alive, so resend any unanswered probe. Do not mark the peer as active, because its request does
-        # not prove that the leader's messages reach it.
+        # The peer is alive, so resend any unacknowledged probe. Do not mark the peer as active, because its request
+        # does not prove that it is receiving the leader's messages.
         progress.is_probe_sent = False
     if r.is_leader and m.acknowledges and _is_confirmed_by(r, m.sender):
         _answer(r, m.sender, m.context, r.log.committed)
@@ -168,12 +173,12 @@ def handle_forward_read_index(r: Raft, m: ForwardReadIndex) -> None:
 
 
 def _is_confirmed_by(r: Raft, peer: NodeID) -> bool:
-    """Return whether the commit index is known, and this leader and ``peer`` are a majority."""
+    """Return whether this leader knows the commit index and forms a majority together with ``peer``."""
     return _knows_commit(r) and quorum.has_majority(r.conf.voters, (r.node_id, peer))
 
 
 def _wait(r: Raft, request: ReadRequest) -> None:
-    """Put a read into the next round."""
+    """Queue a read for the next round."""
     reads = r.read_only
     if not reads.waiting:
         reads.waiting_since = reads.now
@@ -184,7 +189,7 @@ def _wait(r: Raft, request: ReadRequest) -> None:
 
 
 def has_round_to_start(r: Raft) -> bool:
-    """Return whether `start_round` would do anything."""
+    """Return whether `start_round` has any work to do."""
     reads = r.read_only
     return bool(reads.to_forward) or (
         bool(reads.waiting) and reads.round_id == 0 and _knows_commit(r)
@@ -192,12 +197,12 @@ def has_round_to_start(r: Raft) -> bool:
 
 
 def _knows_commit(r: Raft) -> bool:
-    """Return whether this leader has committed in its term, and so knows the commit index."""
+    """Return whether this leader has committed an entry in its own term and therefore knows the commit index."""
     return r.log.term_at(r.log.committed) == r.term
 
 
 def start_round(r: Raft) -> None:
-    """Start a round that confirms all waiting reads."""
+    """Start a round to confirm all pending reads."""
     reads = r.read_only
     if not has_round_to_start(r):
         return
@@ -215,12 +220,12 @@ def start_round(r: Raft) -> None:
     reads.acknowledged = {r.node_id}
     reads.deadline = reads.now + r.options.election_ticks
     _ask_voters(r)
-    # A single voter is its own quorum.
+    # In a single-voter cluster, the leader already has a quorum.
     maybe_finish_round(r)
 
 
 def _ask_voters(r: Raft) -> None:
-    """Send the heartbeats of a new round. If the fastest voters form a majority, send only to them."""
+    """Send heartbeats for a new round, contacting only the fastest voters if they form a majority."""
     reads = r.read_only
     are_enough = quorum.has_majority(r.conf.voters, reads.quickest)
     reads.unasked = []
@@ -234,7 +239,7 @@ def _ask_voters(r: Raft) -> None:
 
 
 def note_acknowledged(r: Raft, peer: NodeID, round_id: int) -> None:
-    """Note that ``peer`` still followed this leader after the round had begun."""
+    """Record that ``peer`` still recognized this leader after the round started."""
     reads = r.read_only
     if reads.round_id and round_id == reads.round_id:
         reads.acknowledged.add(peer)
@@ -242,7 +247,7 @@ def note_acknowledged(r: Raft, peer: NodeID, round_id: int) -> None:
 
 
 def maybe_finish_round(r: Raft) -> None:
-    """Answer the reads of the round if a majority has acknowledged it."""
+    """Respond to the reads in the current round if a majority has acknowledged the round."""
     reads = r.read_only
     if not reads.round_id or not quorum.has_majority(r.conf.voters, reads.acknowledged):
         return
@@ -256,7 +261,7 @@ def maybe_finish_round(r: Raft) -> None:
 
 
 def _answer(r: Raft, origin: NodeID, context: int, index: Index) -> None:
-    """Send a read index to the member that asked, and record that it is waiting for that commit index."""
+    """Send a read index to the requesting member, and record that the member is waiting for that commit index."""
     r.messages.append(ReadIndexResp(r.node_id, origin, r.term, context, index))
     progress = r.progress.get(origin)
     if progress is not None:
@@ -264,7 +269,7 @@ def _answer(r: Raft, origin: NodeID, context: int, index: Index) -> None:
 
 
 def handle_read_index_resp(r: Raft, m: ReadIndexResp) -> None:
-    """Hand the leader's answer to the reads that asked for it."""
+    """Complete the forwarded reads that were waiting for this response from the leader."""
     forwarded = r.read_only.forwarded
     if m.rejected:
         for asked in [asked for asked in forwarded if asked.round_id == m.context]:
@@ -275,20 +280,20 @@ def handle_read_index_resp(r: Raft, m: ReadIndexResp) -> None:
     if not any(asked.round_id == m.context for asked in forwarded):
         return
     if divergence.contradicts(r, m.index, m.term):
-        # The read index is an entry of the leader's term, which contradicts this member's committed entries.
+        # The read index refers to an entry from the leader's term, but this member has committed conflicting entries.
         divergence.diverge(r, m.sender, m.index)
         return
-    # Earlier rounds whose response is late or lost may use the newer index too.
+    # The newer index is also valid for earlier rounds whose responses were delayed or lost.
     while forwarded and forwarded[0].round_id <= m.context:
         for context in forwarded.popleft().contexts:
             r.read_states.append(ReadState(context, m.index))
 
 
-# --- giving up ----------------------------------------------------------------------------------
+# --- timeouts and rejections --------------------------------------------------------------------
 
 
 def tick(r: Raft) -> None:
-    """Ask the voters that a round has skipped, and refuse reads that are unconfirmed after an election timeout."""
+    """Contact any voters that the round skipped, and reject reads still unconfirmed after an election timeout."""
     reads = r.read_only
     reads.now += 1
     if reads.round_id:
@@ -308,14 +313,14 @@ def tick(r: Raft) -> None:
 
 
 def refuse_all(r: Raft) -> None:
-    """Refuse all reads and start over, because the leader or the term is about to change."""
+    """Reject all pending reads and reset the read state before a leader or term change."""
     reads = r.read_only
     for context in reads.to_forward:
         _refuse(r, context, RefusalReason.LEADER_CHANGED)
     for asked in reads.forwarded:
         for context in asked.contexts:
             _refuse(r, context, RefusalReason.LEADER_CHANGED)
-    # Refuse only this node's reads. Other members refuse their own when they notice the change.
+    # Reject only local reads. Other members reject their own reads when they detect the change.
     own = [request for request in (*reads.requests, *reads.waiting) if request.origin == r.node_id]
     for request in own:
         _refuse(r, request.context, RefusalReason.LEADER_CHANGED)
@@ -328,7 +333,7 @@ def refuse_all(r: Raft) -> None:
 
 
 def _refuse_requests(r: Raft, requests: list[ReadRequest], reason: RefusalReason) -> None:
-    """Refuse reads that waited at this leader."""
+    """Reject reads that were pending on this leader."""
     for origin, context in requests:
         if origin == r.node_id:
             _refuse(r, context, reason)
@@ -339,5 +344,5 @@ def _refuse_requests(r: Raft, requests: list[ReadRequest], reason: RefusalReason
 
 
 def _refuse(r: Raft, context: int, reason: RefusalReason) -> None:
-    """Report that one of this node's reads was refused."""
+    """Report that a local read was rejected."""
     r.refused_reads.append(RefusedRead(context, reason))

@@ -1,8 +1,9 @@
-"""The shape of a core's output: everything to persist, send, apply and report.
+"""Defines the Raft core's output, which lists everything to persist, send, apply and report.
 
-The actions in one `Ready` may be performed in any order and concurrently, with three exceptions. ``snapshot`` must be
-loaded before ``apply`` is applied. The wal and apply actors must each receive their messages in the order of the
-`Ready` values. The responses attached to ``append`` must be sent only after it is durable.
+The actions in a `Ready` may be performed in any order, or concurrently, with three exceptions. First, ``snapshot`` must
+be loaded before the entries in ``apply`` are applied. Second, the wal and apply actors must each receive their messages
+in the order in which the `Ready` objects were produced. Third, the responses attached to ``append`` must not be sent
+until the write is durable.
 """
 
 from __future__ import annotations
@@ -18,34 +19,34 @@ from zetcd.messages.storage import LogRead, StorageAppend, StorageApply
 
 
 class RefusalReason(IntEnum):
-    """Why a proposal or a read was refused. It has had no effect, so a retry is safe."""
+    """The reason why a proposal or read was rejected. A rejected request has no effect and is safe to retry."""
 
     #: No leader is known, or this node is not a member.
     NO_LEADER = 1
-    #: Leadership is being handed over.
+    #: A leadership transfer is in progress.
     TRANSFERRING = 2
-    #: ``uncommitted_bytes_max`` would be exceeded, because the followers do not keep up.
+    #: The proposal would exceed ``uncommitted_bytes_max`` because the followers are not keeping up.
     UNCOMMITTED_FULL = 3
-    #: ``unstable_bytes_max`` would be exceeded, because the leader's disk does not keep up.
+    #: The proposal would exceed ``unstable_bytes_max`` because the leader's disk is not keeping up.
     STORAGE_FULL = 4
-    #: ``apply_lag_entries_max`` is exceeded, because the apply actor does not keep up.
+    #: The apply actor has fallen more than ``apply_lag_entries_max`` entries behind.
     APPLY_LAGGING = 5
-    #: An earlier configuration change is not yet applied (thesis §4.1: one at a time).
+    #: An earlier configuration change has not been applied yet, and only one is allowed at a time (thesis §4.1).
     CONF_CHANGE_PENDING = 6
-    #: A configuration change that cannot be decoded, or that would remove the last voter.
+    #: The configuration change cannot be decoded or would remove the last voter.
     CONF_CHANGE_INVALID = 7
-    #: ``reads_waiting_max`` is reached.
+    #: The number of pending reads has reached ``reads_waiting_max``.
     READS_FULL = 8
     #: The leader or the term changed before the read was confirmed.
     LEADER_CHANGED = 9
-    #: No quorum, or no leader, confirmed the read within an election timeout.
+    #: The read was not confirmed by a quorum, or by the leader, within one election timeout.
     READ_TIMEOUT = 10
-    #: The member that was asked does not lead, or has too many reads waiting.
+    #: The read was forwarded to a member that is not the leader or has too many pending reads.
     READ_REJECTED = 11
 
     @property
     def is_too_many_requests(self) -> bool:
-        """Whether the cause is a limit, rather than an unavailable cluster."""
+        """Whether the request was rejected because it hit a limit, rather than because the cluster is unavailable."""
         return self in _LIMITS
 
 
@@ -77,32 +78,32 @@ class ReadState(msgspec.Struct, frozen=True, gc=False):
 
 
 class RefusedRead(msgspec.Struct, frozen=True, gc=False):
-    """Reports that a `RawNode.read_index` request was refused; a retry is safe."""
+    """A rejected `RawNode.read_index` request, which is safe to retry."""
 
     context: int
     reason: RefusalReason
 
 
 class Ready(msgspec.Struct, frozen=True, gc=False):
-    """The output of one turn of the core."""
+    """The work that the Raft core produced during one event loop iteration."""
 
     #: The new soft state, or None if it is unchanged since the last `Ready`.
     soft_state: SoftState | None = None
-    #: Messages to send to peers immediately. They depend only on what is already durable.
+    #: Messages to send to peers immediately. They depend only on state that has already been persisted.
     messages: tuple[PeerMessage, ...] = ()
-    #: The write for the wal actor. Once it is durable, its ``responses`` are sent. Those addressed to this node are
-    #: passed to `RawNode.step`.
+    #: Data for the wal actor to persist. The attached ``responses`` are sent once the data is durable, and those
+    #: addressed to this node are passed to `RawNode.step`.
     append: StorageAppend | None = None
     #: The state machine must load this snapshot before it applies any later entry.
     snapshot: SnapshotMetadata | None = None
     #: Work for the apply actor.
     apply: StorageApply | None = None
-    #: Reads for the wal actor, which are answered through `RawNode.log_read`.
+    #: Log read requests for the wal actor. Pass the responses to `RawNode.log_read`.
     log_reads: tuple[LogRead, ...] = ()
     #: The confirmed reads. Each context passed to `RawNode.read_index` appears once, here or in ``refused_reads``.
     read_states: tuple[ReadState, ...] = ()
     refused_reads: tuple[RefusedRead, ...] = ()
-    #: The number of forwarded proposals that were dropped for each reason, for metrics.
+    #: The number of dropped forwarded proposals, broken down by reason. This is used for metrics.
     dropped: tuple[tuple[RefusalReason, int], ...] = ()
-    #: Whether a limit of the turn was reached, so that `RawNode.ready` must be called again.
+    #: Whether a per-call limit was reached, in which case `RawNode.ready` must be called again.
     has_more: bool = False

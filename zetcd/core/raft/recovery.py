@@ -1,23 +1,25 @@
-"""Keeps a member that may have lost its log from voting until it is safe to do so.
+"""Prevents a member that may have lost its log from voting until it is safe to do so.
 
-A member that has lost its disk comes back under its old id with an empty log. It has forgotten its votes and the
-entries that it acknowledged. If it voted, it could elect a leader that lacks those entries. So every new log has a
-random *log id*, and is *recovering*: it accepts entries from a leader, but does not campaign, vote, acknowledge entries
-or confirm reads. In messages, the log id is ``life`` and the recovering state is ``is_mute``. Recovery ends in one of
-two ways; docs/decisions/0093-a-new-log-has-no-vote.md has the proofs.
+A member that loses its disk restarts with its old id and an empty log, and has no record of the votes it cast or the
+entries it acknowledged. If it were allowed to vote, it could help elect a leader that is missing those entries. Every
+new log therefore gets a random *log id* and starts out *recovering*. A recovering member accepts entries from a leader,
+but does not campaign, vote, acknowledge entries or confirm reads. Messages carry the log id as ``life`` and the
+recovering state as ``is_mute``. Recovery completes in one of the following two ways; see
+docs/decisions/0093-a-new-log-has-no-vote.md for the proofs.
 
-Founding
-    The log holds only the initial member list (the *founders*). The member queries each other founder, and counts
-    towards quorums once *all* have accepted its log. A founder that is still recovering accepts any log, because it has
-    promised nothing yet. Before its first vote it persists the founders' log ids, and from then on it accepts only
-    those::
+Bootstrapping
+    During bootstrap, the log contains only the list of initial members (the *founders*). The member queries every other
+    founder, and counts toward the quorum once *all* of them have accepted its log. A founder that is still recovering
+    accepts any log, because it has not made any promises yet. Before it first votes, a founder persists the log ids of
+    all founders, and from then on it accepts only those ids::
 
         founder 1 (log id a)                       founder 2 (log id b)
         FounderQuery life=a  ────────────────────►
                              ◄──────────────────── FounderAnswer life=b accepted=a
 
-    A restored log can be accepted only in this way, by founders restored to the same content. Index and term do
-    not tell one backup from another, so a leader would add its entries to another store.
+    A log restored from a backup can be accepted only during bootstrap, and only by founders that were restored from the
+    same data. An index and a term are not enough to distinguish two backups, so a leader could otherwise replicate its
+    entries on top of a different store.
 
 Admission by a leader
     ::
@@ -31,8 +33,9 @@ Admission by a leader
         Heartbeat admitted_life=a admitted_index=43 ──►
                                                    has entry 43 of term 7 on its disk: it counts from now on
 
-    Of two members neither wins an election without the other's vote. If the other one is recovering, its own vote is
-    enough (`may_lead_alone`): every quorum has contained it, so it has all that was ever committed.
+    In a two-member cluster, neither member can normally win an election without the other's vote. If one member is
+    recovering, however, the other can elect itself (`may_lead_alone`). That member was part of every quorum, so it has
+    every entry that was ever committed.
 """
 
 from __future__ import annotations
@@ -53,35 +56,36 @@ if TYPE_CHECKING:
 
 
 class Answers:
-    """The responses from other members about the recovery of this member's log, or of their own."""
+    """Tracks the recovery-related responses received from other members."""
 
     __slots__ = ("admitted_index", "founders", "has_asked", "recovering_voter")
 
     def __init__(self) -> None:
         self.has_asked = False
-        #: The log id of each founder that has answered, or 0 if that founder refuses this log.
+        #: Maps each founder that has responded to its log id, or to 0 if it rejected this member's log.
         self.founders: dict[NodeID, int] = {}
-        #: The voter that refused its vote in this campaign because it is recovering, or 0 if there is none.
+        #: The voter that declined to vote in this election because it is recovering, or 0 if there is none.
         self.recovering_voter: NodeID = 0
-        #: The index at which the current term's leader admitted this log, or 0 if it has not admitted it.
+        #: The index at which the current leader admitted this log, or 0 if the log has not been admitted in this term.
         self.admitted_index: Index = 0
 
 
 class NewLog(NamedTuple):
-    """The status of a log that is waiting to be admitted to quorums."""
+    """The status of a new log that does not count toward the quorum yet."""
 
-    #: Whether the other founders may admit this log. If false, only a leader may.
+    #: Whether the other founders can admit this log. If false, only a leader can admit it.
     is_founding: bool
-    #: Founders that have not accepted this log; empty unless founding.
+    #: The founders that have not accepted this log yet. Empty unless the member is bootstrapping a cluster.
     missing: tuple[NodeID, ...]
-    #: The founders that refuse this log because they know an older log of this member. They are also in ``missing``.
+    #: The founders that rejected this log because they have recorded an older log for this member. This is a subset of
+    #: ``missing``.
     refusing: tuple[NodeID, ...]
     #: Revision of the backup from which the log was restored, or 0 if it was not restored.
     restored_revision: int = 0
 
 
 def new_log(r: Raft) -> NewLog | None:
-    """Return what this log is waiting for, or None if it already counts towards quorums."""
+    """Return the recovery status of this member's log, or None if it already counts toward the quorum."""
     if not r.life.is_mute:
         return None
     if not is_founding(r):
@@ -91,14 +95,14 @@ def new_log(r: Raft) -> NewLog | None:
     return NewLog(True, missing, refusing, r.life.restored_revision)
 
 
-# --- founding -----------------------------------------------------------------------------------
+# --- bootstrapping ------------------------------------------------------------------------------
 
 
 def is_founding(r: Raft) -> bool:
     """Return whether this member is waiting to bootstrap a cluster.
 
-    Its log must be recovering and hold only the initial member list, and no existing history may be known to list the
-    member.
+    The member must be recovering, its log must contain only the initial member list, and it must not be known to belong
+    to an existing cluster history.
     """
     log = r.log
     return (
@@ -113,13 +117,13 @@ def is_founding(r: Raft) -> bool:
 
 
 def missing_founders(r: Raft) -> tuple[NodeID, ...]:
-    """Return the other founders that have not accepted this log."""
+    """Return the other founders that have not accepted this member's log yet."""
     answers = r.answers.founders
     return tuple(each for each in r.conf.voters if each != r.node_id and not answers.get(each))
 
 
 def ask_founders(r: Raft) -> None:
-    """Ask every founder that has not accepted this log yet, unless there is a leader already."""
+    """Query every founder that has not accepted this log yet, unless there is already a leader."""
     if not is_founding(r) or r.leader:
         return
     r.answers.has_asked = True
@@ -134,20 +138,23 @@ def _query(r: Raft, founder: NodeID) -> FounderQuery:
 
 
 def _begins_alike(r: Raft, m: FounderQuery) -> bool:
-    """Return whether the sender's log starts from the same store. Version 0.2.0 reports only the revision."""
+    """Return whether the sender's log starts from the same store contents as this member's log.
+
+    Members running version 0.2.0 report only the revision.
+    """
     digest = r.histories.state.history.digest
     is_same = not digest or not m.digest or m.digest == digest
     return is_same and m.restored_revision == r.life.restored_revision
 
 
 def ask_founders_first(r: Raft) -> None:
-    """Query the founders as soon as they are known, because the first election depends on it."""
+    """Query the founders as soon as they are known, because the first election has to wait for their responses."""
     if r.life.is_mute and not r.answers.has_asked:
         ask_founders(r)
 
 
 def handle_founder_query(r: Raft, m: FounderQuery) -> None:
-    """Tell another founder whether its log is accepted as the one with which it bootstraps the cluster."""
+    """Respond to another founder, indicating whether its log is accepted for bootstrapping the cluster."""
     is_open = is_founding(r)
     if r.life.is_mute and not is_open:
         return
@@ -157,13 +164,13 @@ def handle_founder_query(r: Raft, m: FounderQuery) -> None:
         FounderAnswer(r.node_id, m.sender, 0, r.life.id, m.life if is_accepted else 0)
     )
     if is_open and r.answers.founders.get(m.sender) != m.life:
-        # The sender has just started, or returned with another log, so any earlier query to it is lost.
+        # The sender has just started or has restarted with a different log, so any earlier query to it was lost.
         r.answers.founders.pop(m.sender, None)
         r.messages.append(_query(r, m.sender))
 
 
 def handle_founder_answer(r: Raft, m: FounderAnswer) -> None:
-    """Record a founder's answer. Once all founders have accepted this log, it counts towards quorums."""
+    """Record a founder's response. This log counts toward the quorum once all founders have accepted it."""
     if is_founding(r) and m.accepted_life in (0, r.life.id):
         r.answers.founders[m.sender] = m.life if m.accepted_life else 0
         _found_if_accepted(r)
@@ -181,7 +188,10 @@ def _found_if_accepted(r: Raft) -> None:
 
 
 def _take_turn(r: Raft) -> None:
-    """Schedule the founders' first campaigns early, at staggered times. There is no earlier leader to wait for."""
+    """Schedule the first campaign early, since there is no previous leader to wait for.
+
+    The founders campaign at staggered times.
+    """
     if r.options.initial_election_elapsed:
         turns = 1 + 2 * r.conf.voters.index(r.node_id)
         r.election_elapsed = r.election_timeout - turns * r.options.heartbeat_ticks
@@ -193,7 +203,7 @@ def _take_turn(r: Raft) -> None:
 
 
 def note_log_id(r: Raft, m: HeartbeatResp, progress: Progress) -> Progress:
-    """Record that a peer is recovering, and return its progress, which is reset for each new log id."""
+    """Mark a peer as recovering and return its progress. The progress is reset whenever the log id changes."""
     if m.life != progress.recovering_log_id:
         progress = r.new_progress(is_learner=progress.is_learner)
         progress.recovering_log_id = m.life
@@ -205,10 +215,10 @@ def note_log_id(r: Raft, m: HeartbeatResp, progress: Progress) -> Progress:
 
 
 def note_refusal(m: AppendResp, progress: Progress) -> None:
-    """Reset a recovering peer's match index if the peer rejects that index, which shows that its log was replaced.
+    """Reset a recovering peer's match index if it rejects that index, since its log must have been replaced.
 
-    The lost disk may have returned, or a message about it may have been delayed. The reset is safe, because the index
-    was never counted towards a quorum.
+    The peer's lost disk may have been reattached, or a message about that disk may have been delayed. Resetting the
+    match index is safe because it never counted toward a quorum.
     """
     if progress.recovering_log_id and 0 < progress.match_index == m.index:
         if progress.state is ProgressState.REPLICATE:
@@ -217,10 +227,10 @@ def note_refusal(m: AppendResp, progress: Progress) -> None:
 
 
 def supersede_if_due(r: Raft, peer: NodeID, progress: Progress) -> None:
-    """Mark the older logs of ``peer`` as superseded once its new log has caught up and is ready for admission.
+    """Mark the peer's older logs as superseded once its new log has caught up and is ready for admission.
 
-    This must not happen earlier. While the new log catches up, or while other members are down, the old disk may
-    return and be needed.
+    The older logs must not be superseded any sooner, because the old disk could come back and be needed while the new
+    log is catching up or while other members are down.
     """
     has_caught_up = progress.match_index >= progress.admission_index
     if not progress.is_recorded and has_caught_up and _is_secured(r, peer, progress):
@@ -231,23 +241,24 @@ def supersede_if_due(r: Raft, peer: NodeID, progress: Progress) -> None:
 
 
 def admission(r: Raft, peer: NodeID, progress: Progress) -> tuple[int, Index]:
-    """Return the log id and the index with which a heartbeat admits ``peer``, or (0, 0) if no admission is due."""
+    """Return the log id and index to send in a heartbeat to admit ``peer``, or (0, 0) if no admission is due."""
     if progress.recovering_log_id and progress.is_recorded and _is_secured(r, peer, progress):
         return progress.recovering_log_id, progress.admission_index
     return 0, 0
 
 
 def _is_secured(r: Raft, peer: NodeID, progress: Progress) -> bool:
-    """Return whether the admission entry of ``peer`` is durable on a majority of the *other* voters.
+    """Return whether a majority of the *other* voters have persisted the admission entry for ``peer``.
 
-    With an even number of voters, that is one fewer than a commit needs. With two, it is this leader alone.
+    With an even number of voters, admission requires one fewer voter than a commit. With two voters, the leader alone
+    is enough.
     """
     indexes = [counted_index(r, voter) for voter in r.conf.voters if voter != peer]
     return quorum.committed_index(indexes) >= progress.admission_index
 
 
 def counted_index(r: Raft, voter: NodeID) -> Index:
-    """Return a voter's durable index for quorum calculations, which is 0 while the voter is recovering."""
+    """Return a voter's durable index for use in quorum calculations, or 0 if the voter is recovering."""
     if voter == r.node_id:
         return r.log.durable
     progress = r.progress[voter]
@@ -258,14 +269,14 @@ def counted_index(r: Raft, voter: NodeID) -> Index:
 
 
 def handle_admission(r: Raft, m: Heartbeat) -> None:
-    """Stop recovering if the leader admits this log and the admission entry is durable here.
+    """Finish recovery if the leader has admitted this log and the admission entry has been persisted locally.
 
-    The leader repeats the admission until that entry or a later one is acknowledged. Any earlier acknowledgement
-    may have come from the lost log.
+    The leader keeps resending the admission until the member acknowledges the admission entry or a later one, because
+    an acknowledgment of an earlier entry could have come from the lost log.
     """
     log = r.log
-    # If the admission entry was compacted, check the snapshot's term instead. A log that has an entry of the leader's
-    # term also has all earlier entries.
+    # If the admission entry has been compacted, check the snapshot's term instead. A log that contains an entry from
+    # the leader's term also contains all earlier entries.
     index = max(m.admitted_index, log.snapshot_index)
     if (
         m.admitted_life == r.life.id
@@ -283,10 +294,11 @@ def handle_admission(r: Raft, m: Heartbeat) -> None:
 
 
 def is_taken_for_recovering(r: Raft, m: Heartbeat) -> bool:
-    """Return whether the leader still treats this log as recovering, although it has been admitted.
+    """Return whether the leader still treats this member as recovering even though it has been admitted.
 
-    A delayed response from before the admission has made the leader admit this log again. Meanwhile the leader
-    ignores this member's acknowledgements, so the member must report its progress as a recovering one does.
+    A delayed response from before the admission can cause the leader to start admitting this log again. The leader
+    ignores this member's acknowledgments in the meantime, so the member must report its progress as if it were still
+    recovering.
     """
     return (
         m.admitted_life != 0 and m.admitted_life == r.life.id and r.log.durable < m.admitted_index
@@ -294,14 +306,14 @@ def is_taken_for_recovering(r: Raft, m: Heartbeat) -> bool:
 
 
 def follow_without_admission(r: Raft, m: Heartbeat) -> bool:
-    """Handle a heartbeat from a leader too old to admit new logs. Return whether to keep following it.
+    """Handle a heartbeat from a leader whose version predates log admission, and return whether to follow it.
 
-    Such a leader sends more only after an acknowledgement. Acknowledging committed entries is safe, because they
-    already have a quorum.
+    A leader running an older version waits for an acknowledgment before it sends more entries. It is safe to
+    acknowledge committed entries, because a quorum already has them.
     """
     if m.commit > r.log.last_index:
-        # The leader assumes that this member still has the lost entries, and would never resend them. Force an
-        # election, which resets that assumption.
+        # The leader assumes that this member still has the lost entries, and would never resend them. Force an election
+        # to reset the leader's view of this member's log.
         r.say("ends a term whose leader counts on the log that was lost")
         r.become_follower(r.term + 1, 0)
         return False
@@ -311,18 +323,19 @@ def follow_without_admission(r: Raft, m: Heartbeat) -> bool:
 
 
 def agreed_index(r: Raft) -> Index:
-    """Return the index up to which a recovering log has the leader's entries on its disk."""
+    """Return the index up to which this recovering member has persisted the leader's entries."""
     return min(max(r.log.agreed, r.log.committed), r.log.durable)
 
 
-# --- two members --------------------------------------------------------------------------------
+# --- two-member clusters ------------------------------------------------------------------------
 
 
 def may_lead_alone(r: Raft) -> bool:
-    """Return whether this member's own vote is enough, because the only other voter is recovering.
+    """Return whether this member can win an election alone because the only other voter is recovering.
 
-    Everything that two members have committed is on both disks, and therefore in this log. That holds only if this
-    log knows the current members: it has the newest membership change, and no pending change that may be committed.
+    In a two-member cluster, every committed entry was written to both disks, so it is in this member's log. This
+    reasoning is valid only if the log reflects the current membership. The log must contain the latest membership
+    change, and must not contain a pending change that may have been committed.
     """
     others = [each for each in r.conf.voters if each != r.node_id]
     return (

@@ -1,7 +1,7 @@
 """Obtains a snapshot for a member that still has its log, but has no store and no usable checkpoint.
 
-Such a member has lost no votes or entries, so it votes, acknowledges entries and follows membership changes as usual.
-But it sends nothing to the apply actor (`applying`), and is not fit to lead::
+A member that has lost only its store still has all of its votes and entries, so it continues to vote, acknowledge
+entries and track membership changes. However, it sends nothing to the apply actor (`applying`) and is unfit to lead::
 
     leader                                          member whose checkpoint at 700 is damaged
     Heartbeat                ────────────────────►
@@ -9,8 +9,8 @@ But it sends nothing to the apply actor (`applying`), and is not fit to lead::
     makes a checkpoint, if its newest is older
     InstallSnapshot at 900   ────────────────────►  fetches it; apply loads it, and continues with entry 901
 
-The leader's `Progress` does not change, so replication continues meanwhile. A leader of version 0.3.0 does not offer
-such a snapshot.
+The leader does not change the member's `Progress`, so log replication continues during the transfer. Leaders running
+version 0.3.0 do not offer snapshots for this purpose.
 """
 
 from __future__ import annotations
@@ -27,7 +27,7 @@ if TYPE_CHECKING:
 
 
 def load_or_ask(r: Raft, snapshot: SnapshotMetadata, missing_index: Index) -> None:
-    """Make the apply actor load the local ``snapshot``, or ask the leader for one if it is missing."""
+    """Have the apply actor load the local ``snapshot``, or request one from the leader if it is missing."""
     if 0 < missing_index <= snapshot.index:
         r.applying.wanted_snapshot = snapshot.index
         r.applying.snapshot_to_load = None
@@ -37,12 +37,12 @@ def load_or_ask(r: Raft, snapshot: SnapshotMetadata, missing_index: Index) -> No
 
 
 def is_wanted(r: Raft, snapshot: SnapshotMetadata) -> bool:
-    """Return whether the apply actor is waiting for a snapshot, and this one is new enough."""
+    """Return whether the apply actor is waiting for a snapshot and ``snapshot`` is recent enough."""
     return 0 < r.applying.wanted_snapshot <= snapshot.index
 
 
 def load(r: Raft, snapshot: SnapshotMetadata) -> None:
-    """Make the apply actor load a fetched snapshot whose index the log has committed."""
+    """Have the apply actor load a fetched snapshot whose index is already committed in the log."""
     r.applying.wanted_snapshot = 0
     r.applying.forget_read()
     r.applying.snapshot_to_load = snapshot
@@ -59,7 +59,7 @@ def has_no_source(r: Raft) -> bool:
 
 
 def offer(r: Raft) -> None:
-    """Offer the newest snapshot to the waiting peers that can use it, once per election timeout."""
+    """Offer the latest snapshot to each waiting peer that can use it. This runs once per election timeout."""
     snapshot = r.snapshot
     if snapshot is None or r.applying.wanted_snapshot:
         return
@@ -70,6 +70,6 @@ def offer(r: Raft) -> None:
 
 
 def checkpoint_due(r: Raft) -> Index:
-    """Return the minimum index of a snapshot that peers need and this leader lacks, or 0 if there is none."""
+    """Return the minimum index of a new snapshot that this leader must create for its peers, or 0 if none."""
     wanted = max([0, *[each.wanted_snapshot for each in r.progress.values()]])
     return wanted if r.snapshot is None or r.snapshot.index < wanted else 0

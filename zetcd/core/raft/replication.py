@@ -1,7 +1,7 @@
-"""The leader's side of replication: entries, commit index and snapshots.
+"""Implements the leader's side of replication, which sends entries, commit updates and snapshots.
 
-Inputs only update a peer's `Progress`. `send_appends` builds the messages once per turn, so that all entries of a turn
-are sent together.
+The input handlers only update each peer's `Progress`. `send_appends` then builds the messages once per event loop
+iteration, so that all entries from that iteration are sent together.
 """
 
 from __future__ import annotations
@@ -32,7 +32,8 @@ if TYPE_CHECKING:
     )
     from zetcd.messages.storage import LogReadResp
 
-#: Size limit of the entries in a probe. Probes repeat with every heartbeat, so large ones would flood a slow link.
+#: Maximum total size of the entries in a probe. Probes are resent with every heartbeat, so large ones would flood a
+#: slow link.
 _PROBE_BYTES_MAX: Final = 4 * 1024
 
 
@@ -40,19 +41,19 @@ _PROBE_BYTES_MAX: Final = 4 * 1024
 
 
 def has_appends_to_send(r: Raft) -> bool:
-    """Return whether `send_appends` would do anything."""
+    """Return whether `send_appends` has any work to do."""
     return any(_wants_append(r, progress) for progress in r.progress.values())
 
 
 def send_appends(r: Raft) -> None:
-    """Send every peer its missing entries, as far as flow control allows."""
+    """Send each peer the entries that it is missing, subject to flow control."""
     for peer, progress in r.progress.items():
         while _wants_append(r, progress):
             _send_append(r, peer, progress)
 
 
 def _wants_append(r: Raft, progress: Progress) -> bool:
-    """Return whether something is to be sent to a peer now."""
+    """Return whether an `Append` should be sent to the peer now."""
     if progress.log_read_low:
         return False
     state = progress.state
@@ -62,9 +63,10 @@ def _wants_append(r: Raft, progress: Progress) -> bool:
         log = r.log
         window = progress.inflights
         if progress.next_index <= log.last_index and not window.is_full:
-            # If the peer has many unanswered messages, send it only one larger message per tick.
+            # If the peer has many unacknowledged messages, limit it to one larger message per tick.
             return progress.is_turn_due or len(window) < r.options.paced_messages_min
-        # Send a commit update, unless it covers only unsent entries, which will carry the commit index themselves.
+        # Send a commit index update, unless the newly committed entries are all still unsent. In that case, the message
+        # that carries them will also carry the commit index.
         sent = progress.sent_commit
         return (
             log.committed > sent
@@ -75,13 +77,13 @@ def _wants_append(r: Raft, progress: Progress) -> bool:
 
 
 def _is_news_urgent(progress: Progress) -> bool:
-    """Return whether a commit update must be sent now, rather than with the next entries."""
+    """Return whether a commit index update must be sent immediately instead of with the next entries."""
     is_awaited = progress.is_awaited or progress.sent_commit < progress.awaited_index
     return is_awaited or progress.is_news_due
 
 
 def tick(r: Raft) -> None:
-    """Make deferred commit updates due, and allow each slow peer one message in this tick."""
+    """Mark deferred commit updates as due, and allow one more message to be sent to each slow peer."""
     committed = r.log.committed
     for progress in r.progress.values():
         progress.is_turn_due = True
@@ -89,7 +91,7 @@ def tick(r: Raft) -> None:
 
 
 def _send_append(r: Raft, peer: NodeID, progress: Progress) -> None:
-    """Send one `Append`, or start the `LogRead` or snapshot that must precede it."""
+    """Send an `Append`, or start a `LogRead` or snapshot transfer if one is required first."""
     log = r.log
     prev_index = progress.next_index - 1
     prev_term = log.term_at(prev_index)
@@ -108,7 +110,7 @@ def _send_append(r: Raft, peer: NodeID, progress: Progress) -> None:
             progress.log_read_low = low
             r.log_reads.append(LogRead(peer, low, high, r.options.append_bytes_max))
             return
-        # Otherwise, probe without entries. The disk is read only once the logs are known to match.
+        # Otherwise, send an empty probe. Entries are not read from disk until the logs are known to match.
     if progress.state is ProgressState.PROBE and entries_bytes(entries) > _PROBE_BYTES_MAX:
         entries = ()
     _emit_append(r, peer, progress, prev_term, entries)
@@ -117,7 +119,7 @@ def _send_append(r: Raft, peer: NodeID, progress: Progress) -> None:
 def _emit_append(
     r: Raft, peer: NodeID, progress: Progress, prev_term: Term, entries: Sequence[LogEntry]
 ) -> None:
-    """Send ``entries``, which begin at ``progress.next_index``, and account for them."""
+    """Send ``entries``, which start at ``progress.next_index``, and update the peer's progress."""
     prev_index = progress.next_index - 1
     commit = r.log.committed
     is_replicating = progress.state is ProgressState.REPLICATE
@@ -140,7 +142,8 @@ def _emit_append(
 def _send_snapshot(r: Raft, peer: NodeID, progress: Progress) -> None:
     """Offer the newest snapshot to a peer that needs compacted entries (Raft §7)."""
     snapshot = r.snapshot
-    # Skip a silent peer, because it could not fetch the snapshot, and would be sent no entries meanwhile.
+    # Skip an unresponsive peer. It would be unable to fetch the snapshot, and would receive no entries while the offer
+    # is pending.
     if snapshot is None or snapshot.index < r.log.snapshot_index or not progress.recent_active:
         if progress.state is ProgressState.REPLICATE:
             progress.become_probe()
@@ -157,10 +160,11 @@ def _offer(r: Raft, peer: NodeID, progress: Progress, snapshot: SnapshotMetadata
 
 
 def offer_snapshots_again(r: Raft) -> None:
-    """Offer a snapshot again to every active peer that still waits for one.
+    """Resend the snapshot offer to every active peer that is still waiting for a snapshot.
 
-    The peer may have lost the offer or the file in a crash. The same snapshot is offered as long as the log
-    continues from it, because the peer may have nearly fetched it and would otherwise start over.
+    A peer may have lost the offer or the snapshot file in a crash. The leader keeps offering the same snapshot as long
+    as it still has the entries that follow it, because a peer that has almost finished the download would otherwise
+    have to start over.
     """
     for peer, progress in r.progress.items():
         if progress.state is not ProgressState.SNAPSHOT or not progress.recent_active:
@@ -173,22 +177,22 @@ def offer_snapshots_again(r: Raft) -> None:
 
 
 def handle_snapshot_failed(r: Raft, m: SnapshotFailed) -> None:
-    """Handle a peer's failure to fetch a snapshot by offering a newer one, if there is one."""
+    """Offer a newer snapshot, if one is available, to a peer that failed to fetch the previous one."""
     progress = r.progress.get(m.sender)
     if progress is None:
         return
     progress.recent_active = True
-    # Without a newer snapshot, the next periodic offer is soon enough.
+    # If there is no newer snapshot, wait for the next periodic offer.
     is_newer = r.snapshot is not None and r.snapshot.index > m.index
     if progress.pending_snapshot == m.index and is_newer:
         _send_snapshot(r, m.sender, progress)
 
 
-# --- answers ------------------------------------------------------------------------------------
+# --- responses ----------------------------------------------------------------------------------
 
 
 def handle_append_resp(r: Raft, m: AppendResp) -> None:
-    """Handle a peer's report of how far its durable log matches the leader's."""
+    """Handle an append response, which reports how far the peer's persisted log matches the leader's."""
     progress = r.progress.get(m.sender)
     if progress is None or m.index > r.log.last_index:
         return
@@ -197,7 +201,8 @@ def handle_append_resp(r: Raft, m: AppendResp) -> None:
         _step_back(r, m, progress)
         return
     if m.index < progress.admission_index:
-        # The peer may have lost its log since this response. Use it to resume replication, but not for a quorum.
+        # The peer may have lost its log since it sent this response. Use the response to resume replication, but do not
+        # count it toward a quorum.
         _note_match(r, progress, m.index)
         return
     is_admitted = progress.recovering_log_id != 0
@@ -209,25 +214,26 @@ def handle_append_resp(r: Raft, m: AppendResp) -> None:
 
 
 def _note_match(r: Raft, progress: Progress, index: Index) -> bool:
-    """Record that a peer's durable log matches up to ``index``, and return whether that is progress."""
+    """Record that a peer's persisted log matches up to ``index``, and return whether progress was made."""
     if not progress.maybe_update(index) and not (
-        # In PROBE, even an old answer shows that the peer is reachable and where the logs match.
+        # In the PROBE state, even a stale response shows that the peer is reachable and where the logs match.
         progress.state is ProgressState.PROBE and index == progress.match_index
     ):
         return False
     if progress.state is ProgressState.REPLICATE:
         progress.inflights.free_le(index)
     elif progress.state is ProgressState.PROBE or index + 1 >= r.log.first_index:
-        # Start streaming. Even a peer in SNAPSHOT needs no snapshot once the log has its next entry.
+        # Start streaming. This also applies in the SNAPSHOT state, because no snapshot is needed if the log contains
+        # the peer's next entry.
         progress.become_replicate()
     return True
 
 
 def _step_back(r: Raft, m: AppendResp, progress: Progress) -> None:
-    """Find an earlier place where the peer's log may agree, skipping whole terms (Raft §5.3).
+    """Back up to an earlier index at which the peer's log may match, skipping entire terms (Raft §5.3).
 
-    The hint is the peer's last entry whose term is at most the leader's term at the rejected index. None of the
-    leader's entries with a higher term than the hint can match, so all of them are skipped::
+    The hint in a rejection identifies the peer's last entry whose term is no higher than the term of the leader's entry
+    at the rejected index. Leader entries with a higher term than the hint cannot match, so they are all skipped::
 
         index          1 2 3 4 5 6 7 8 9
         leader, terms  1 3 3 3 5 5 5 5 5     refused: 9; hint: index 6, term 2
@@ -244,13 +250,13 @@ def _step_back(r: Raft, m: AppendResp, progress: Progress) -> None:
 
 
 def handle_heartbeat_resp(r: Raft, m: HeartbeatResp) -> None:
-    """Record that a peer is alive, and that it accepted this member as its leader when it answered."""
+    """Record that a peer is alive and still recognized this member as the leader when it responded."""
     progress = r.progress.get(m.sender)
     if progress is None:
         return
     if m.life:
         progress = recovery.note_log_id(r, m, progress)
-        # An agreed index of 0 usually means "unknown". It counts as a match only if the next entry is the first.
+        # An agreed index of 0 usually means "unknown", so treat it as a match only if the peer's next index is 1.
         if (m.agreed_index or progress.next_index == 1) and m.agreed_index <= r.log.last_index:
             _note_match(r, progress, m.agreed_index)
         recovery.supersede_if_due(r, m.sender, progress)
@@ -261,16 +267,17 @@ def handle_heartbeat_resp(r: Raft, m: HeartbeatResp) -> None:
     priority.note_answer(r, progress, m.priority)
     progress.is_probe_sent = False
     if progress.state is ProgressState.PROBE and progress.next_index <= m.agreed_index:
-        # The peer has the entries but has not synced them, so start streaming without its acknowledgement. If it loses
-        # them in a crash, it will reject the next message.
+        # The peer has received the entries but has not synced them yet, so start streaming without waiting for an
+        # acknowledgment. If the peer loses the entries in a crash, it will reject the next message.
         progress.become_replicate()
         progress.next_index = min(m.agreed_index, r.log.last_index) + 1
-    # Send a lagging peer another `Append`, because all messages in the window, or their responses, may have been lost.
-    # A recovering peer needs one too, because its acknowledgement confirms its admission.
+    # Send another `Append` to a lagging peer, in case all inflight messages or their responses were lost. A recovering
+    # peer also needs one, because it confirms its admission by acknowledging an `Append`.
     is_behind = progress.match_index < r.log.last_index or progress.recovering_log_id != 0
     if m.has_backlog:
         progress.inflights.note_received(m.agreed_index)
-        # A peer that has received everything needs no further message. It will respond after its next sync.
+        # There is no need to resend to a peer that has received everything, because it will respond after its next
+        # sync.
         is_behind = is_behind and m.agreed_index < progress.next_index - 1
     if progress.state is ProgressState.REPLICATE and is_behind:
         progress.must_send = True
@@ -279,10 +286,11 @@ def handle_heartbeat_resp(r: Raft, m: HeartbeatResp) -> None:
 
 
 def maybe_commit(r: Raft) -> bool:
-    """Commit the entries that a majority has on disk. This member counts only after its own sync.
+    """Commit the entries that a majority has persisted, counting the leader only after its own sync.
 
-    Only an entry of the current term is committed by counting replicas; older entries commit with it (Raft §5.4.2).
-    Entries after a membership change are committed by the new members, once the change has taken effect.
+    Only entries from the current term are committed by counting replicas; older entries are committed indirectly (Raft
+    §5.4.2). Entries that follow a membership change are committed under the new membership, once the change has taken
+    effect.
     """
     log = r.log
     index = quorum.committed_index([recovery.counted_index(r, voter) for voter in r.conf.voters])
@@ -297,7 +305,7 @@ def maybe_commit(r: Raft) -> bool:
 
 
 def handle_log_read(r: Raft, response: LogReadResp) -> None:
-    """Send a peer the old entries that the wal actor has read for it."""
+    """Send a lagging peer the entries that the wal actor has read back from disk."""
     progress = r.progress.get(response.target)
     if progress is None or progress.log_read_low != response.low:
         return
@@ -313,11 +321,11 @@ def handle_log_read(r: Raft, response: LogReadResp) -> None:
     _emit_append(r, response.target, progress, prev_term, entries)
 
 
-# --- reports of the actor -----------------------------------------------------------------------
+# --- reports from the actor ---------------------------------------------------------------------
 
 
 def awaited_appends(r: Raft) -> list[AwaitedAppend]:
-    """Return the oldest unanswered message of each peer that has one."""
+    """Return the oldest unacknowledged message for each peer that has one."""
     awaited: list[AwaitedAppend] = []
     for peer, progress in r.progress.items():
         if progress.state is ProgressState.PROBE:
@@ -329,50 +337,50 @@ def awaited_appends(r: Raft) -> list[AwaitedAppend]:
 
 
 def report_unreachable(r: Raft, peer: NodeID) -> None:
-    """Stop streaming to ``peer``, because the last messages were probably lost."""
+    """Stop streaming to ``peer``, because recent messages to it were probably lost."""
     progress = r.progress.get(peer)
     if progress is not None and progress.state is ProgressState.REPLICATE:
         progress.become_probe()
 
 
 def report_snapshot(r: Raft, peer: NodeID, *, is_ok: bool) -> None:
-    """Leave SNAPSHOT after a transfer. The peer's next answer will show its position."""
+    """Move a peer from SNAPSHOT to PROBE after a transfer. Its next response will show its log position."""
     progress = r.progress.get(peer)
     if progress is None or progress.state is not ProgressState.SNAPSHOT:
         return
     if not is_ok:
         progress.pending_snapshot = 0
     progress.become_probe()
-    # Probe only after the next heartbeat, because the peer may still be loading the snapshot.
+    # Wait for the next heartbeat before probing, because the peer may still be loading the snapshot.
     progress.is_probe_sent = True
     r.say(f"snapshot for {peer:x} " + ("arrived" if is_ok else "failed"))
 
 
 def note_snapshot(r: Raft, snapshot: SnapshotMetadata) -> None:
-    """Remember the newest snapshot that can be sent.
+    """Record ``snapshot`` as available to send, if it is the newest one so far.
 
-    A snapshot holds only committed entries, but this core may not know yet that they are, because the store can be
-    ahead of a restarted raft actor. The store can also be behind the snapshot, if it has since restarted from an older
-    checkpoint.
+    A snapshot contains only committed entries, but the core may not know yet that they are committed, because the store
+    can be ahead of a raft actor that has restarted. The store can also be behind the snapshot if it has since been
+    reloaded from an older checkpoint.
     """
     if r.snapshot is None or snapshot.index > r.snapshot.index:
         r.snapshot = snapshot
 
 
 def compact_log(r: Raft, index: Index) -> Index:
-    """Compact the log up to ``index``, as far as a snapshot covers it, and return the index reached."""
+    """Compact the log up to ``index``, but not past the latest snapshot, and return the compacted index."""
     covered = r.snapshot.index if r.snapshot is not None else 0
     return r.log.compact(min(index, covered))
 
 
-# --- handing over -------------------------------------------------------------------------------
+# --- leadership transfer ------------------------------------------------------------------------
 
 
 def send_timeout_now_if_ready(r: Raft) -> None:
-    """Tell the transferee to campaign once its log is complete (thesis §3.10), and committed.
+    """Tell the transferee to campaign once it has caught up (thesis §3.10) and all entries are committed.
 
-    A vote must be synced to disk. If a majority cannot even sync the last entry, an election would leave the cluster
-    without a leader.
+    Votes must be synced to disk, so if a majority is unable to sync even the last entry, starting an election would
+    leave the cluster without a leader.
     """
     progress = r.progress.get(r.transferee)
     if progress is not None and progress.match_index == r.log.last_index == r.log.committed:

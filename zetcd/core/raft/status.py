@@ -1,4 +1,4 @@
-"""The read-only status of a core, for status calls, metrics and tests."""
+"""Read-only views of the Raft core's state, used by status requests, metrics and tests."""
 
 from __future__ import annotations
 
@@ -10,7 +10,7 @@ from zetcd.messages.node import Role
 
 
 class PeerStatus(msgspec.Struct, frozen=True, gc=False):
-    """One other member, as the leader sees it."""
+    """The leader's view of a peer."""
 
     node_id: NodeID
     match_index: Index
@@ -21,21 +21,21 @@ class PeerStatus(msgspec.Struct, frozen=True, gc=False):
     #: Whether the peer reports that it is fit to lead.
     is_fit: bool
     is_learner: bool
-    #: Whether the peer's log is new, and does not count towards a quorum yet.
+    #: Whether the peer has a new log that does not count toward the quorum yet.
     is_recovering: bool
-    #: Whether sending is paused until the peer answers or old entries have been read from disk.
+    #: Whether sending is paused while waiting for a response from the peer or for old entries to be read from disk.
     is_paused: bool
     inflight_messages: int
 
 
 class AwaitedAppend(msgspec.Struct, frozen=True, gc=False):
-    """The oldest `Append` that a peer is not known to have received."""
+    """The oldest `Append` that a peer has not confirmed receiving."""
 
     peer: NodeID
     match_index: Index
     #: The index of the message's last entry, or of its first entry if it is a probe.
     index: Index
-    #: The size of the message's entries, or 0 for a probe, which is always small.
+    #: The total size of the entries in the message. This is 0 for a probe, since probes are always small.
     bytes_count: int
 
 
@@ -47,36 +47,36 @@ class CoreStatus(msgspec.Struct, frozen=True, gc=False):
     vote: NodeID
     leader: NodeID
     role: Role
-    #: The first index of the log that is not compacted.
+    #: The first log index that has not been compacted.
     first_index: Index
     last_index: Index
     #: The last index that is durable on this member's disk.
     durable_index: Index
     committed: Index
-    #: The last index that was handed to the apply actor.
+    #: The last index that has been sent to the apply actor.
     applying: Index
     #: The last index that the apply actor has reported as applied.
     applied: Index
     voters: tuple[NodeID, ...]
     learners: tuple[NodeID, ...]
     is_learner: bool
-    #: Whether this node is a voter or a learner in its own view of the membership.
+    #: Whether this node considers itself a cluster member (either a voter or a learner).
     is_member: bool
-    #: Target of a leadership transfer under way; 0 if there is none.
+    #: The target of the leadership transfer in progress, or 0 if there is none.
     transferee: NodeID
-    #: Configuration changes are refused until this index is applied.
+    #: Configuration changes are rejected until this index has been applied.
     pending_conf_index: Index
-    #: Bytes of entries not yet durable on this member's disk.
+    #: Total size of the entries that this member has not persisted yet, in bytes.
     unstable_bytes: int
-    #: Bytes of entries not yet committed.
+    #: Total size of the uncommitted entries, in bytes.
     uncommitted_bytes: int
-    #: Bytes of entries in memory.
+    #: Total size of the entries held in memory, in bytes.
     tail_bytes: int
-    #: How long the oldest write has been waiting for this member's disk.
+    #: Number of ticks for which the oldest pending write has been waiting to be persisted.
     unstable_ticks: Ticks
-    #: Whether the disk's backlog exceeds its limit in bytes, writes or time.
+    #: Whether the pending disk writes exceed the limit on their size, number or age.
     is_storage_stalled: bool
-    #: Whether this member could do a leader's work.
+    #: Whether this member is healthy enough to act as the leader.
     is_fit: bool
-    #: The status of the other members, sorted by id. It is empty unless this member is the leader.
+    #: The status of each peer, sorted by id. Empty unless this member is the leader.
     progress: tuple[PeerStatus, ...] = ()

@@ -14,34 +14,34 @@ if TYPE_CHECKING:
 
 
 class TermRuns:
-    """Maps the indexes of a log to their terms.
+    """Maps log indexes to terms.
 
-    A log's terms never decrease (Raft §5.3), so it is a few runs of equal terms:
+    Terms never decrease within a log (Raft §5.3), so they can be stored as a few runs of equal values:
 
     ::
 
         index   11 12 13 14 15 16         firsts  11 14 16
         term     2  2  2  5  5  6    =    terms    2  5  6
 
-    This class does not track the end of the log, so callers must ask only for indexes within it.
+    This class does not track where the log ends, so callers must not look up indexes outside the log.
 
-    Invariants: both lists have the same length, and both ascend strictly.
+    Invariants: ``firsts`` and ``terms`` have the same length, and both are strictly increasing.
     """
 
     __slots__ = ("firsts", "terms")
 
     def __init__(self, runs: Sequence[TermRun] = ()) -> None:
-        """Start with ``runs``, ascending."""
+        """Initialize from ``runs``, which must be in ascending order."""
         self.firsts: list[Index] = [run.first_index for run in runs]
         self.terms: list[Term] = [run.term for run in runs]
 
     def term_at(self, index: Index) -> Term:
-        """Return the term of ``index``, which must not lie before the first run."""
+        """Return the term at ``index``. The index must not precede the first run."""
         firsts = self.firsts
         if index >= firsts[-1]:
             return self.terms[-1]
         place = bisect_right(firsts, index) - 1
-        assert place >= 0, "index lies before the log"
+        assert place >= 0, "the index precedes the start of the log"
         return self.terms[place]
 
     def append(self, index: Index, term: Term) -> None:
@@ -56,14 +56,14 @@ class TermRuns:
         terms.append(term)
 
     def truncate_from(self, index: Index) -> None:
-        """Forget ``index`` and everything after it."""
+        """Discard the terms for ``index`` and all later indexes."""
         firsts = self.firsts
         while firsts and firsts[-1] >= index:
             firsts.pop()
             self.terms.pop()
 
     def drop_before(self, index: Index) -> None:
-        """Forget everything before ``index``, which lies in a known run or just after the log."""
+        """Discard the terms before ``index``, which must be in a known run or just past the end of the log."""
         place = bisect_right(self.firsts, index) - 1
         if place < 0:
             return
@@ -76,10 +76,10 @@ class TermRuns:
         self.terms.clear()
 
     def last_at_most(self, index: Index, term: Term) -> Index:
-        """Return the last position at or before ``index`` whose term is at most ``term``.
+        """Return the highest index at or before ``index`` whose term is at most ``term``.
 
         Returns:
-            The index, or the one just before the first run if there is none.
+            The matching index, or the index just before the first run if there is no match.
         """
         place = bisect_right(self.firsts, index) - 1
         while place >= 0 and self.terms[place] > term:
@@ -90,5 +90,7 @@ class TermRuns:
     def check(self) -> None:
         """Assert the invariants."""
         assert len(self.firsts) == len(self.terms)
-        assert self.firsts == sorted(set(self.firsts)), "runs must ascend"
-        assert self.terms == sorted(set(self.terms)), "terms must ascend"
+        assert self.firsts == sorted(set(self.firsts)), (
+            "the start indexes of the runs must be strictly increasing"
+        )
+        assert self.terms == sorted(set(self.terms)), "terms must be strictly increasing"

@@ -1,5 +1,5 @@
-"""Self-repair: how a member finds damage, and what it does about it.
+"""Lets a member detect and repair damage to its own data.
 
-`scrub` checks one store against itself, and `divergence` compares the members with each other.
-`policy` decides what a member gives up once damage is found.
+`scrub` checks a single store for internal consistency, and `divergence` compares the stores of different members. When
+damage is found, `policy` decides which files the member discards.
 """

@@ -1,4 +1,4 @@
-"""Decides what a member does about damaged files. This module performs no I/O.
+"""Decides how a member handles damaged files. This module performs no I/O.
 
     ==================  =================================  =====================================================
     damaged             its files are moved                refilled
@@ -9,11 +9,13 @@
     an unusable log     while others can admit a new one   by the leader, as a new log without a vote
     ==================  =================================  =====================================================
 
-Damage that is found at about the same time counts as one *accident*. A member stops at its fourth accident in a day,
-but only if the cluster can spare it or if repairs do not help.
+All damage found at around the same time counts as a single incident, called an *accident* in the code. A member shuts
+down on its fourth incident within a day, but only if the cluster can tolerate losing it or if the repairs are not
+helping.
 
-A damaged page can also crash or hang its reader. The store is then only *suspected* of damage. It is rebuilt, but this
-never counts as an accident, because a client may have caused the crash.
+A damaged page can also cause the process that reads it to crash or hang. In that case, damage to the store is only
+*suspected*. The store is rebuilt, but the rebuild never counts as an incident, because a client could have caused the
+crash.
 """
 
 from __future__ import annotations
@@ -28,23 +30,26 @@ from zetcd.errors import ExitCode
 from zetcd.messages.damage import DamageFound, LogDamage, Part, RepairCondition
 from zetcd.messages.node import ActorRole
 
-#: A read error counts as damage once it has lasted this long.
+#: A read error is treated as damage once it has persisted for this long.
 LASTING_SECONDS: Final = 10.0
-#: Damage found within this time counts as one accident, because the scrubber may take this long to read all files.
+#: All damage found within this period counts as a single incident, because the scrubber can take this long to read
+#: every file.
 _ACCIDENT_SECONDS: Final = 3_600.0
-#: Number of accidents (separate cases of damage) within `WINDOW_SECONDS` above which the member may give up.
+#: The member may give up on repairs if more than this number of separate damage incidents occur within
+#: `WINDOW_SECONDS`.
 REPAIRS_MAX: Final = 3
 WINDOW_SECONDS: Final = 86_400.0
-#: Maximum number of remembered repairs, including those that do not count towards giving up.
+#: Maximum number of repairs retained in the ledger, including those that do not count toward `REPAIRS_MAX`.
 _REMEMBERED_MAX: Final = 32
-#: The store becomes suspected if a reader crashes or hangs twice within this time.
+#: Damage to the store is suspected if a reader process crashes or hangs twice within this period.
 _SECOND_FAILURE_SECONDS: Final = 600.0
-#: For this time after a rebuild, failing readers do not cause another rebuild, since the first one did not help.
+#: Reader failures within this period after a rebuild do not trigger another rebuild, since the first one evidently did
+#: not help.
 _REBUILT_SECONDS: Final = 3_600.0
 
 _GATEWAYS: Final = frozenset({ActorRole.GATEWAY, ActorRole.ETCD_GATEWAY})
 _READERS: Final = _GATEWAYS | {ActorRole.APPLY, ActorRole.WATCH, ActorRole.SNAPSHOT}
-#: For each kind of damaged file, the actors that must be stopped while it is moved aside.
+#: Maps each kind of damaged file to the actors that must be stopped while the file is moved aside.
 HELD: Final = {
     Part.STORE: _READERS,
     Part.LOG: frozenset({ActorRole.RAFT, ActorRole.WAL, ActorRole.SNAPSHOT}),
@@ -53,42 +58,44 @@ HELD: Final = {
 
 
 class Found(NamedTuple):
-    """Damage that was found or is suspected."""
+    """A report of confirmed or suspected damage."""
 
     damage: DamageFound
     is_certain: bool = True
 
 
 class Repair(msgspec.Struct):
-    """One repair."""
+    """The ledger entry for a single repair."""
 
     part: Part
-    #: When the repair began, in seconds since 1970.
+    #: The start time of the repair, as a Unix timestamp.
     began: float
-    #: Whether this repair counts towards `REPAIRS_MAX`. Only the first repair of each accident does.
+    #: Whether this repair counts toward `REPAIRS_MAX`. Only the first repair in each incident is counted.
     counts: bool
     is_done: bool = False
-    #: The damage that was found, or None if the member only waits for a snapshot.
+    #: The damage that triggered the repair, or None if the member is just waiting for a snapshot.
     found: Found | None = None
-    #: Whether the damaged files have yet to be moved.
+    #: Whether the damaged files still need to be moved aside.
     is_pending: bool = False
-    #: Whether the log is repaired in place instead of replaced. If so, the member serves while the log is usable.
+    #: Whether the log is being repaired in place rather than replaced. If so, the member keeps serving clients as long
+    #: as the log is usable.
     keeps_log: bool = False
-    #: Whether the rebuilt store has yet to pass a scrub. Until then, it may have inherited damage from its checkpoint.
+    #: Whether the rebuilt store still needs to pass a scrub, to rule out damage inherited from the checkpoint.
     is_unproven: bool = False
 
 
 class Ledger(msgspec.Struct):
-    """The repair state that survives a restart."""
+    """The repair state that is persisted across restarts."""
 
-    #: The repairs, oldest first.
+    #: The recorded repairs, oldest first.
     repairs: list[Repair] = []
-    #: The damage that made the member give up; empty if it has not given up.
+    #: A description of the damage that caused the member to give up on repairs, or an empty string if it has not given
+    #: up.
     gave_up: str = ""
 
 
 class Seen(NamedTuple):
-    """The latest state that the running actors have reported. A field keeps its default until then."""
+    """The latest state reported by the running actors. Fields keep their defaults until a report arrives."""
 
     applied: Index | None = None
     #: Number of other voters in the store's member table.
@@ -98,15 +105,16 @@ class Seen(NamedTuple):
     log_counts: bool = False
     wants_snapshot: bool = False
     lacks_checkpoint: bool = False
-    #: Whether the wal actor has sent a report, from which ``log_damage`` and ``last_index`` are taken.
+    #: Whether the wal actor has reported ``log_damage`` and ``last_index`` yet.
     has_log: bool = False
     log_damage: LogDamage | None = None
     last_index: Index = 0
-    #: Whether the running snapshot actor has scrubbed the whole store without a finding.
+    #: Whether the current snapshot actor has scrubbed the entire store without finding any damage.
     is_scrubbed: bool = False
     #: Whether another voter is serving clients, and can therefore supply all the data.
     has_peer_source: bool = False
-    #: Whether a majority would still be serving if this member, and any others that are about to give up, stopped.
+    #: Whether a majority would still be available without this member and any others that are about to give up on
+    #: repairs.
     can_be_spared: bool = False
     #: See `AdmitterHeard`.
     hears_leader: bool = False
@@ -120,36 +128,37 @@ class Seen(NamedTuple):
 
 
 class Move(NamedTuple):
-    """Damaged files that are to be moved out of the way."""
+    """Describes damaged files that need to be moved aside."""
 
     found: Found
     has_peer_source: bool = False
-    #: Whether the damage recurred after a rebuild. Format 1 checkpoints are then suspect, because they copy pages
-    #: without verifying them.
+    #: Whether the damage recurred after a rebuild. If so, format 1 checkpoints may also be damaged, because they copy
+    #: pages without verifying them.
     suspects_pages: bool = False
-    #: The index up to which a rebuild of the store needs the log, or 0 if the wal actor has not reported it.
+    #: The last log index needed to rebuild the store, or 0 if the wal actor has not reported it.
     last_index: Index = 0
 
 
 class RepairPolicy:
-    """Makes the repair decisions for one member. Times are seconds since 1970."""
+    """Makes the repair decisions for a member. All times are Unix timestamps."""
 
     def __init__(self, ledger: Ledger, guessed_voters: int, confirmed_voters: int = 0) -> None:
         """Resume the repairs in ``ledger``. ``guessed_voters`` is the number of other voters in the configuration."""
         self.ledger = ledger
         self._guessed_voters = guessed_voters
-        #: Number of other voters when the store had last caught up with the log.
+        #: The number of other voters as of the last time the store was caught up with the log.
         self.confirmed_voters = confirmed_voters
         self._seen = Seen()
         self._failed_at = float("-inf")
         for repair in self._open(Part.LOG):
-            # Do not replace the log yet, because the leader that was to admit the new one may be gone by now.
+            # Do not replace the log yet, because the leader that would have admitted the new log may no longer be
+            # available.
             repair.is_pending = False
 
     # --- events ---------------------------------------------------------------------------------
 
     def found(self, found: Found, now: float) -> bool:
-        """Record a report of damage; return whether it is new."""
+        """Record a damage report, and return whether the damage is new."""
         part, is_log = found.damage.part, found.damage.part is Part.LOG
         for each in self._open(part):
             if is_log or (each.is_pending and each.found and _covers(each.found, found)):
@@ -182,22 +191,26 @@ class RepairPolicy:
         repairs.append(repair)
 
     def moved(self, move: Move) -> None:
-        """Record that the files are out of the way, so that their actors may start again."""
+        """Record that the damaged files have been moved aside, so the actors that use them can restart."""
         for each in self.ledger.repairs:
             if each.found == move.found:
                 each.is_pending = False
 
     def forget_finished(self) -> None:
-        """Forget the finished repairs, because an administrator has deleted the ledger file."""
+        """Discard the completed repairs after an administrator has deleted the ledger file."""
         self.ledger.repairs = [each for each in self.ledger.repairs if not each.is_done]
         certain = [each for each in self.ledger.repairs if each.found and each.found.is_certain]
         if certain:
             certain[0].counts = True
 
     def suspicion(self, role: ActorRole, exit_code: int, now: float, *, hung: bool) -> Found | None:
-        """Return the damage that an actor's death suggests, if any. ``hung`` means that it was killed for hanging."""
+        """Return the damage that may have caused an actor to exit, or None if no damage is suspected.
+
+        ``hung`` indicates that the actor was killed because it stopped responding.
+        """
         if role not in _READERS or (role, -exit_code) == (ActorRole.GATEWAY, signal.SIGABRT):
-            # Ignore an abort of the gateway. A native client can make libzmq abort, and must not trigger a rebuild.
+            # Ignore SIGABRT in the gateway. A native client can cause libzmq to abort, and clients must not be able to
+            # trigger a rebuild.
             return None
         name = role.name.lower()
         if -exit_code in (signal.SIGBUS, signal.SIGSEGV, signal.SIGABRT):
@@ -221,7 +234,8 @@ class RepairPolicy:
         if seen.other_voters is not None:
             if seen.serves:
                 self.confirmed_voters = seen.other_voters
-            # Distrust a count of 0 during a rebuild, because the store may date from when this was the only member.
+            # Ignore a report of zero other voters during a rebuild, because the store may date from when this was the
+            # only member.
             if seen.other_voters or (seen.applied and not self.is_open(Part.STORE)):
                 self._guessed_voters = seen.other_voters
         if seen.is_scrubbed and not self._is_pending(Part.STORE):
@@ -248,23 +262,24 @@ class RepairPolicy:
     # --- decisions ------------------------------------------------------------------------------
 
     def _lost_log(self) -> LogDamage | None:
-        """Return the log's damage if this member cannot repair it locally."""
+        """Return the damage to the log if it cannot be repaired locally, or None otherwise."""
         damage, applied = self._seen.log_damage, self._seen.applied
         if damage is None or damage.is_usable or damage.may_pass or applied is None:
             return None
         return None if 0 < damage.needed_index <= applied else damage
 
     def _has_admitter(self) -> bool:
-        # With two voters a candidate is enough, because it can win alone as soon as this member has a new log.
+        # With two voters, hearing from a candidate is sufficient, because the candidate can win the election alone once
+        # this member has a new log.
         return self._seen.hears_leader or (self._seen.hears_candidate and self.other_voters == 1)
 
     def held(self) -> frozenset[ActorRole]:
-        """Return the actors that must stay stopped until the damaged files have been moved."""
+        """Return the actors that must remain stopped until the damaged files have been moved aside."""
         pending = (each.part for each in self.ledger.repairs if each.is_pending)
         return frozenset[ActorRole]().union(*(HELD[each] for each in pending))
 
     def next_move(self, running: frozenset[ActorRole]) -> Move | None:
-        """Return the damaged files that can be moved now, if any, given the actors that are still ``running``."""
+        """Return the damaged files that can be moved aside now, given which actors are still ``running``."""
         for part in (Part.LOG, Part.STORE, Part.CHECKPOINT):
             for each in self._open(part):
                 if each.is_pending and each.found is not None and not HELD[part] & running:
@@ -274,8 +289,9 @@ class RepairPolicy:
     def _move(self, found: Found, began: float) -> Move:
         seen = self._seen
         is_back = sum(each.is_unproven for each in self.ledger.repairs) > 1
-        # A store that is only suspected may be intact, and the member may need it to keep its vote if the log is
-        # damaged too. Reports from peers can be seconds out of date, so rely on them only after a repeated failure.
+        # If damage is only suspected, the store may be intact, and the member may need it in order to keep voting if
+        # the log is also damaged. Peer reports can be several seconds out of date, so rely on them only after repeated
+        # failures.
         may_risk_vote = seen.can_be_spared and self._has_store_failed_before(began)
         has_source = seen.has_peer_source if found.is_certain else may_risk_vote
         return Move(
@@ -286,14 +302,14 @@ class RepairPolicy:
         )
 
     def _has_store_failed_before(self, began: float) -> bool:
-        """Return whether the store or a reader also failed shortly before the repair that started at ``began``."""
+        """Return whether another store or reader failure occurred shortly before the repair started at ``began``."""
         since = began - _REBUILT_SECONDS
         return self._failed_at > since or any(
             each.part is Part.STORE and since < each.began < began for each in self.ledger.repairs
         )
 
     def stop_reason(self, now: float) -> str:
-        """Decide whether the member must stop, and return why; empty if it continues."""
+        """Return the reason why the member must shut down, or an empty string if it can keep running."""
         ledger = self.ledger
         recent = [each for each in ledger.repairs if _weighs(each, now)]
         if len(recent) > REPAIRS_MAX and not recent[-1].is_done and (last := recent[-1].found):
@@ -301,23 +317,24 @@ class RepairPolicy:
             is_futile = sum(each.part is Part.STORE for each in failed) > REPAIRS_MAX
             if is_futile or self._seen.can_be_spared:
                 ledger.gave_up = f"{last.damage.part}: {last.damage.reason}"
-        # Stop only after the damaged store has been moved, or deleting the ledger would put it back into use.
+        # Do not shut down until the damaged store has been moved aside. Otherwise, deleting the ledger would put that
+        # store back into use.
         if ledger.gave_up and not self._is_pending(Part.STORE):
             return (
-                f"damage was found more than {REPAIRS_MAX} times in a day, so this member gives up: "
-                "its disk or its memory is bad, unless the damage is from before an upgrade. "
-                f"The last damage: {ledger.gave_up}"
+                f"damage was found more than {REPAIRS_MAX} times in a day, so this member is giving up on "
+                "repairs. Its disk or memory is faulty, unless the damage predates an upgrade. Most recent "
+                f"damage: {ledger.gave_up}"
             )
         lost = self._lost_log()
         if lost is not None and not lost.is_unreadable and not self.other_voters:
-            return f"no other member could replace the log: {lost.reason}"
+            return f"there is no other member from which to restore the log: {lost.reason}"
         return ""
 
-    # --- questions ------------------------------------------------------------------------------
+    # --- queries --------------------------------------------------------------------------------
 
     @property
     def other_voters(self) -> int:
-        """The number of other voters, as far as it is known."""
+        """The best available estimate of the number of other voters."""
         return self.confirmed_voters or self._guessed_voters
 
     def _open(self, part: Part) -> list[Repair]:
@@ -327,12 +344,12 @@ class RepairPolicy:
         return any(each.is_pending for each in self._open(part))
 
     def is_open(self, part: Part) -> bool:
-        """Return whether a repair of ``part`` is under way."""
+        """Return whether ``part`` is currently being repaired."""
         return bool(self._open(part))
 
     @property
     def part(self) -> Part | None:
-        """The part whose repair keeps this member from serving; None if there is none."""
+        """The part under repair that prevents this member from serving clients, or None if there is none."""
         damage = self._seen.log_damage
         is_replaced = any(not each.keeps_log for each in self._open(Part.LOG))
         if is_replaced or (damage is not None and not damage.is_usable):
@@ -343,16 +360,17 @@ class RepairPolicy:
     def needs_damaged_files(self) -> bool:
         """Whether the files that were moved aside must be kept, because they may be the only copy of the data.
 
-        This can be true even if the ledger has no record of their repair.
+        The files may be needed even if the ledger has no record of the corresponding repair.
         """
         seen = self._seen
         if seen.wants_snapshot:
-            # Allow deletion if a peer has the data, because the files may occupy space that the snapshot needs.
+            # Allow the damaged files to be deleted if a peer has the data, because their disk space may be needed for
+            # the snapshot.
             return not (seen.has_peer_source and seen.log_counts)
         return self.part is not None or not (seen.serves and seen.log_counts)
 
     def condition(self, now: float) -> RepairCondition:
-        """Return the repair condition that is reported to the other members."""
+        """Return the repair status to report to the other members."""
         recent = [each for each in self.ledger.repairs if each.began > now - WINDOW_SECONDS]
         return RepairCondition(
             self.part.value if self.part else "",
@@ -367,5 +385,5 @@ def _weighs(repair: Repair, now: float) -> bool:
 
 
 def _covers(known: Found, found: Found) -> bool:
-    """Return whether moving the files for the ``known`` damage also removes the newly ``found`` damage."""
+    """Return whether moving aside the files for the ``known`` damage also takes care of the ``found`` damage."""
     return known.damage.file == found.damage.file and known.is_certain >= found.is_certain

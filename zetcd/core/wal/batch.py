@@ -1,11 +1,11 @@
-"""Frames batches and scans from one batch to the next.
+"""Implements batch framing and sequential scanning of batches.
 
-A batch is what one pwrite writes and one fdatasync makes durable, and it counts as a whole or not
-at all. Invariants of the bytes:
-    - a batch starts at a multiple of 64, so its header never straddles a sector;
-    - its first and its last byte are never zero, so a missing first or last sector always shows;
-    - its header verifies without the rest of the log, its body verifies with the header alone, and
-      both are tied to the log before them by the chain and the sequence number.
+A batch is the atomic unit of the log. It is written by a single pwrite call and made durable by a single fdatasync
+call. The on-disk layout guarantees that:
+    - a batch starts at a multiple of 64 bytes, so its header never crosses a sector boundary;
+    - the first and last bytes of a batch are never zero, so a missing first or last sector is always detectable;
+    - a batch header can be verified without the rest of the log, the body can be verified using only the header, and
+      the checksum chain and sequence number link both to the preceding batches.
 """
 
 from __future__ import annotations
@@ -21,19 +21,19 @@ from zetcd.common.scalars import Index
 from zetcd.core.wal.record import EntriesRecord, Record, encode_record
 from zetcd.core.wal.segment import SECTOR_BYTES, SEGMENT_HEADER_BYTES, SegmentHeader
 
-#: A batch's offset and length are multiples of this value, which is also the length of its header.
+#: Batch offsets and lengths are multiples of this value, which is also the size of a batch header.
 BATCH_ALIGNMENT_BYTES: Final = 64
-#: First bytes of a batch.
+#: The magic bytes at the start of every batch.
 BATCH_MAGIC: Final = b"zWB1"
-#: Last bytes of a batch header.
+#: The marker at the end of every batch header.
 HEADER_MARK: Final = b"\xa5ZW\xa5"
-#: Last bytes of a batch.
+#: The marker at the end of every batch.
 END_MARK: Final = b"zetcdEND"
 #: Size of a batch that holds only a segment trailer. This much space is reserved at the end of every segment.
 TRAILER_BATCH_BYTES: Final = 128
-#: Maximum size of a batch. It bounds recovery's reads, and keeps the length well within 32 bits.
+#: Maximum batch size. This limits the size of reads during recovery and keeps the length well within 32 bits.
 BATCH_BYTES_MAX: Final = 1 << 30
-#: Bit offset, within the flags, of the number of all-zero sectors in the batch.
+#: The bit position in the flags field at which the count of all-zero sectors is stored.
 ZERO_SECTORS_SHIFT: Final = 8
 
 _ZERO_SECTOR: Final = bytes(SECTOR_BYTES)
@@ -43,14 +43,14 @@ _PADDING: Final = tuple(bytes(count) for count in range(BATCH_ALIGNMENT_BYTES))
 
 
 class BatchFlag(IntFlag):
-    """Flags in the header of a batch."""
+    """Flags stored in a batch header."""
 
-    #: Set on a trailer if the next segment was already durable, under its own name or as ``next.tmp``.
+    #: Set on a trailer batch if the next segment was already durable, either under its final name or as ``next.tmp``.
     NEXT_IS_PREPARED = 1
 
 
 class Cursor(NamedTuple):
-    """The position of the log's next batch, and the sequence number and checksum chain that it must continue."""
+    """The offset of the next batch in the log, along with its expected sequence number and chained checksum."""
 
     #: Byte offset in the segment.
     offset: int
@@ -61,23 +61,23 @@ class Cursor(NamedTuple):
 
 
 class BatchHeader(NamedTuple):
-    """The fixed part of a batch."""
+    """The fixed-size header at the start of each batch."""
 
-    #: Size in bytes of the whole batch.
+    #: Total size of the batch, in bytes.
     length: int
     #: The batch's sequence number in the log, starting at 1.
     sequence: int
     #: Byte offset in the segment.
     offset: int
-    #: Lowest index that the batch writes; 0 if it has no entries.
+    #: The lowest entry index in the batch, or 0 if the batch contains no entries.
     first_index: Index
-    #: Last index of the log after the batch.
+    #: The last index in the log after this batch has been written.
     last_index: Index
     record_count: int
-    #: The `BatchFlag` bits, and above them the number of all-zero sectors (`ZERO_SECTORS_SHIFT`). Version 0.1.0 writes
-    #: 0 and ignores the field.
+    #: The `BatchFlag` values in the low bits, and the number of all-zero sectors in the high bits (see
+    #: `ZERO_SECTORS_SHIFT`). Version 0.1.0 writes 0 and ignores this field.
     flags: int
-    #: The checksum chain before and after this batch.
+    #: The values of the chained checksum before and after this batch.
     previous_chain: int
     chain: int
 
@@ -86,12 +86,12 @@ class Batch(NamedTuple):
     """A verified batch."""
 
     header: BatchHeader
-    #: The records, the padding and the end mark.
+    #: The batch body, consisting of the records, padding and end mark.
     body: bytes
 
     @property
     def end(self) -> Cursor:
-        """The cursor of the next batch."""
+        """A cursor that points to the next batch."""
         header = self.header
         return Cursor(header.offset + header.length, header.sequence + 1, header.chain)
 
@@ -100,37 +100,37 @@ class BatchDraft:
     """The encoded records of a batch that has not been written yet."""
 
     def __init__(self, records: Sequence[Record], body: bytes) -> None:
-        """``body`` consists of the encoded records, the padding and the end mark."""
+        """Create a draft from a ``body`` that consists of the encoded records, padding and end mark."""
         self.records = records
         self.body = body
-        #: Bytes that the whole batch will have.
+        #: Total size of the batch once it is written, in bytes.
         self.length = BATCH_ALIGNMENT_BYTES + len(body)
 
 
 class Stop(IntEnum):
-    """Why a scan found no batch."""
+    """The reason why a scan did not return a batch."""
 
-    #: The buffer ends before the batch does, so more must be read.
+    #: The batch extends past the end of the buffer, so more data must be read.
     MORE = 1
     #: The header is all zeros, because it was never written or its sector was lost.
     ZERO = 2
-    #: There is data here, but it is not the next batch.
+    #: There is data at the cursor, but it is not the expected next batch.
     BAD = 3
 
 
 class Scan(NamedTuple):
-    """Outcome of looking for one batch."""
+    """The result of scanning for the next batch."""
 
     batch: Batch | None
     stop: Stop | None = None
-    #: With `Stop.MORE`, the number of bytes that must be read, starting at the cursor.
+    #: The number of bytes that must be read, starting at the cursor. Set only for `Stop.MORE`.
     needed_bytes: int = 0
-    #: Why the batch is invalid; set with `Stop.BAD`.
+    #: The reason why the batch is invalid. Set only for `Stop.BAD`.
     reason: str = ""
 
 
 def start_of(segment: SegmentHeader) -> Cursor:
-    """Return the cursor of a segment's first batch."""
+    """Return a cursor that points to the first batch in a segment."""
     return Cursor(SEGMENT_HEADER_BYTES, segment.first_sequence, segment.chain)
 
 
@@ -144,7 +144,7 @@ def draft_batch(records: Sequence[Record]) -> BatchDraft:
 
 
 def encode_batch(draft: BatchDraft, cursor: Cursor, *, last_index: Index, flags: int = 0) -> Batch:
-    """Build the batch for ``draft`` at ``cursor``. `batch_bytes` serializes it.
+    """Build a batch from ``draft`` to be written at ``cursor``. Use `batch_bytes` to serialize the result.
 
     ``last_index`` is the log's last index after this batch.
     """
@@ -156,7 +156,7 @@ def encode_batch(draft: BatchDraft, cursor: Cursor, *, last_index: Index, flags:
         flags |= (
             zero_sectors(draft.body, cursor.offset + BATCH_ALIGNMENT_BYTES) << ZERO_SECTORS_SHIFT
         )
-    # The arguments are positional because keywords make the call much slower.
+    # Pass the arguments by position, because keyword arguments make this call much slower.
     header = BatchHeader(
         draft.length,
         cursor.sequence,
@@ -172,20 +172,20 @@ def encode_batch(draft: BatchDraft, cursor: Cursor, *, last_index: Index, flags:
 
 
 def zero_sectors(content: bytes, offset: int) -> int:
-    """Return how many whole sectors are all zero in ``content``, which lies at ``offset`` of its file."""
+    """Count the complete all-zero sectors in ``content``, which starts at file offset ``offset``."""
     starts = range(-offset % SECTOR_BYTES, len(content), SECTOR_BYTES)
     return sum([content.startswith(_ZERO_SECTOR, start) for start in starts])
 
 
 def batch_bytes(batch: Batch, seed: int) -> bytes:
-    """Return the bytes of ``batch`` in the segment whose `SegmentHeader.seed` is ``seed``."""
+    """Serialize ``batch``. ``seed`` is the `SegmentHeader.seed` of the segment that it will be written to."""
     fields = _HEADER.pack(BATCH_MAGIC, *batch.header)
     end = _HEADER_END.pack(google_crc32c.extend(seed, fields), HEADER_MARK)
     return b"".join((fields, end, batch.body))
 
 
 def decode_batch_header(window: bytes, position: int, seed: int) -> BatchHeader | None:
-    """Decode the header at ``position``, or return None if its checksum is wrong."""
+    """Decode the batch header at ``position``, or return None if its checksum is invalid."""
     fields = window[position : position + _HEADER.size]
     crc, mark = _HEADER_END.unpack_from(window, position + _HEADER.size)
     if mark != HEADER_MARK or fields[:4] != BATCH_MAGIC:
@@ -196,14 +196,14 @@ def decode_batch_header(window: bytes, position: int, seed: int) -> BatchHeader 
 
 
 def next_batch(window: bytes, base: int, cursor: Cursor, segment: SegmentHeader, seed: int) -> Scan:
-    """Look for the batch at ``cursor``.
+    """Try to read and verify the batch at ``cursor``.
 
     Args:
-        window: bytes of the segment from offset ``base`` on.
-        base: at most ``cursor.offset``.
+        window: the segment's contents, starting at offset ``base``.
+        base: the segment offset at which ``window`` starts. It must not exceed ``cursor.offset``.
         cursor: the end of the previous batch.
         segment: the segment's header.
-        seed: its `SegmentHeader.seed`, computed once.
+        seed: the segment's precomputed `SegmentHeader.seed`.
     """
     position = cursor.offset - base
     if cursor.offset + BATCH_ALIGNMENT_BYTES > segment.segment_bytes:
@@ -214,7 +214,7 @@ def next_batch(window: bytes, base: int, cursor: Cursor, segment: SegmentHeader,
     if header is None:
         if window[position : position + BATCH_ALIGNMENT_BYTES] == _ZERO_HEADER:
             return Scan(None, Stop.ZERO)
-        return Scan(None, Stop.BAD, reason="the batch header fails its checksum")
+        return Scan(None, Stop.BAD, reason="the batch header has an invalid checksum")
     reason = continuation_error(header, cursor, segment)
     if reason:
         return Scan(None, Stop.BAD, reason=reason)
@@ -223,7 +223,7 @@ def next_batch(window: bytes, base: int, cursor: Cursor, segment: SegmentHeader,
     body = window[position + BATCH_ALIGNMENT_BYTES : position + header.length]
     if google_crc32c.extend(cursor.chain, body) != header.chain or body[-8:] != END_MARK:
         return Scan(
-            None, Stop.BAD, reason=f"the body of batch {header.sequence} fails its checksum"
+            None, Stop.BAD, reason=f"the body of batch {header.sequence} has an invalid checksum"
         )
     return Scan(Batch(header, body))
 
@@ -232,15 +232,15 @@ _ZERO_HEADER: Final = bytes(BATCH_ALIGNMENT_BYTES)
 
 
 def continuation_error(header: BatchHeader, cursor: Cursor, segment: SegmentHeader) -> str:
-    """Return why an intact ``header`` cannot be the batch at ``cursor``; empty if it can."""
+    """Return an error message if an intact ``header`` does not belong at ``cursor``, or "" if it does."""
     if header.offset != cursor.offset:
         return f"the batch belongs at offset {header.offset}"
     if header.sequence != cursor.sequence:
-        return f"batch {cursor.sequence} is missing, and batch {header.sequence} is in its place"
+        return f"batch {cursor.sequence} is missing; found batch {header.sequence} instead"
     if header.previous_chain != cursor.chain:
-        return f"batch {header.sequence} does not continue the log before it"
+        return f"batch {header.sequence} does not continue the log's checksum chain"
     room = segment.segment_bytes - header.offset
     is_length_sane = BATCH_ALIGNMENT_BYTES < header.length <= min(room, BATCH_BYTES_MAX)
     if not is_length_sane or header.length % BATCH_ALIGNMENT_BYTES:
-        return f"batch {header.sequence} claims {header.length} bytes"
+        return f"batch {header.sequence} has an invalid length of {header.length} bytes"
     return ""

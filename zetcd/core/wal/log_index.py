@@ -1,13 +1,13 @@
-"""The state of the log after replay, and the location of each entry on disk.
+"""Tracks the state of the log after replay, and where each entry is stored on disk.
 
-The index must never hold entries. Its memory grows only with the number of terms, and by one position per 64 KiB of
-log.
+The log index must never store the entries themselves. Its memory usage grows only with the number of terms, plus one
+position per 64 KiB of log data.
 
 Invariants
     - ``first_index <= last_index + 1``; an empty log has ``first_index == last_index + 1``.
-    - Term runs are ascending in index and in term.
-    - Positions ascend in index and in location. From the position found for an index on, the entry
-      with that index and the term the log has there is found by reading forward.
+    - Term runs are in ascending order by both index and term.
+    - Positions are in ascending order by both index and disk location. Reading forward from the position found for an
+      index always reaches the current entry at that index, meaning the one whose term matches the log.
 """
 
 from __future__ import annotations
@@ -36,7 +36,7 @@ EMPTY_SNAPSHOT: Final = SnapshotMetadata(0, 0, ConfState())
 
 
 class Location(NamedTuple):
-    """Where a batch starts."""
+    """The on-disk location of a batch."""
 
     #: Segment number.
     segment: int
@@ -45,9 +45,9 @@ class Location(NamedTuple):
 
 
 class LogIndex:
-    """The log's metadata, without its entries. Every batch that is read or written is passed to `replay`.
+    """Tracks the log's metadata, but not its entries. Every batch read or written is passed to `replay`.
 
-    `check` asserts the invariants that the module docstring lists.
+    `check` asserts the invariants listed in the module docstring.
     """
 
     __slots__ = (
@@ -65,16 +65,16 @@ class LogIndex:
     )
 
     def __init__(self, *, first_index: Index = 1, previous_term: Term = 0) -> None:
-        """Start as an empty log whose next entry is ``first_index``."""
-        #: Lowest index that is on disk.
+        """Initialize an empty log whose next entry will have the index ``first_index``."""
+        #: The lowest log index that is stored on disk.
         self.first_index = first_index
-        #: Highest index of the log.
+        #: The highest index in the log.
         self.last_index = first_index - 1
-        #: Term of the entry before ``first_index``, 0 if unknown or none.
+        #: The term of the entry before ``first_index``, or 0 if the term is unknown or there is no such entry.
         self.previous_term = previous_term
         self.hard_state = HardState()
         self.life = Life()
-        #: The newest checkpoint that the log records (its *mark*). The index is 0 if there is none.
+        #: The latest checkpoint recorded in the log (the checkpoint *mark*). Its index is 0 if there is no checkpoint.
         self.snapshot = EMPTY_SNAPSHOT
         self._run_indexes: array[int] = array("Q")
         self._run_terms: array[int] = array("Q")
@@ -87,15 +87,15 @@ class LogIndex:
     def replay(
         self, records: Iterable[Record], location: Location, *, ends_at: Index | None = None
     ) -> int:
-        """Replay the records of the batch at ``location``; return how many entries they hold.
+        """Replay the records in the batch at ``location``, and return the number of entries they contain.
 
         Args:
             records: the batch's records.
             location: where the batch starts.
-            ends_at: where the log ended when the batch was written, None if it is being written.
+            ends_at: the last log index recorded when the batch was written, or None if the batch is being written now.
 
         Raises:
-            WalCorruption: the records do not continue the log.
+            WalCorruption: the records are not a valid continuation of the log.
         """
         count, mark = 0, None
         for record in records:
@@ -113,9 +113,11 @@ class LogIndex:
                     self._replace(mark)
         if ends_at is not None and ends_at != self.last_index:
             if mark is None or mark.index != ends_at or mark.index >= self.first_index:
-                raise WalCorruption(f"the log should end at {ends_at}, not at {self.last_index}")
-            # This checkpoint replaced the log when it was written, because of a conflicting entry whose segment has
-            # since been deleted. Discard the entries after the checkpoint here too.
+                raise WalCorruption(
+                    f"the log should end at index {ends_at}, but ends at {self.last_index}"
+                )
+            # When this checkpoint was written, it replaced the log because of a conflicting entry. The segment with
+            # that entry has since been deleted, but replay must still discard the entries after the checkpoint.
             self._replace(mark)
         return count
 
@@ -123,13 +125,12 @@ class LogIndex:
         first, term, count, _ = record
         if first == 0 or first > self.last_index + 1 or count == 0:
             raise WalCorruption(
-                f"{count} entries from index {first} do not continue the log, "
-                f"which ends at {self.last_index}"
+                f"cannot append {count} entries at index {first} to a log that ends at index {self.last_index}"
             )
         if first <= self.hard_state.commit:
             raise WalCorruption(
-                f"entries from index {first} replace committed ones "
-                f"(up to {self.hard_state.commit})"
+                f"entries starting at index {first} would replace committed entries (the commit index is "
+                f"{self.hard_state.commit})"
             )
         if first <= self.last_index:
             self._truncate(first)
@@ -147,14 +148,14 @@ class LogIndex:
         self.last_index = first + count - 1
 
     def _truncate(self, first: Index) -> None:
-        """Forget everything at ``first`` and above."""
+        """Discard the terms and positions of all entries from ``first`` onward."""
         while self._run_indexes and self._run_indexes[-1] >= first:
             self._run_indexes.pop()
             self._run_terms.pop()
         while self._position_indexes and self._position_indexes[-1] >= first:
             self._drop_last_position()
         if first < self.first_index:
-            # The overwritten suffix began in an earlier segment, which has been deleted.
+            # The overwritten entries started in an earlier segment that has since been deleted.
             self.first_index = first
             self.previous_term = 0
         self.last_index = first - 1
@@ -172,15 +173,15 @@ class LogIndex:
     def _set_hard_state(self, state: HardState) -> None:
         if state.term < self.hard_state.term:
             raise WalCorruption(
-                f"hard state goes back from term {self.hard_state.term} to {state.term}"
+                f"the hard state's term decreased from {self.hard_state.term} to {state.term}"
             )
         self.hard_state = state
 
     def _mark(self, snapshot: SnapshotMetadata) -> None:
-        """Replay a checkpoint mark. If the log lacks the marked entry, the checkpoint replaces the log (Raft §7)."""
+        """Replay a checkpoint mark. If its entry is not in the log, the checkpoint replaces the log (Raft §7)."""
         if snapshot.index < self.snapshot.index:
             raise WalCorruption(
-                f"checkpoint mark goes back from index {self.snapshot.index} to {snapshot.index}"
+                f"the checkpoint mark moved backward from index {self.snapshot.index} to {snapshot.index}"
             )
         known_term = self.term_of(snapshot.index)
         self.snapshot = snapshot
@@ -192,8 +193,9 @@ class LogIndex:
     def _is_founding_mark(self, snapshot: SnapshotMetadata) -> bool:
         """Return whether a checkpoint was recorded before the first election, at the end of the bootstrap entries.
 
-        Version 0.1.0 restores a snapshot file in this way. The entries do not produce the checkpoint's content, so
-        a member that received them instead of the checkpoint would lack that content.
+        When version 0.1.0 restores a snapshot file, it records a checkpoint at the end of the bootstrap entries.
+        Replaying those entries does not reproduce the checkpoint's data, so a member that received the entries instead
+        of the checkpoint would be missing that data.
         """
         return snapshot.index == self.last_index and self.hard_state.term == FOUNDING_TERM
 
@@ -213,7 +215,7 @@ class LogIndex:
         return self._run_terms[-1] if self._run_terms else self.previous_term
 
     def term_of(self, index: Index) -> Term | None:
-        """Return the term of the entry at ``index``, None if the log does not know it."""
+        """Return the term of the entry at ``index``, or None if it is unknown."""
         if index == self.snapshot.index:
             return self.snapshot.term
         if not self.first_index <= index <= self.last_index:
@@ -221,7 +223,7 @@ class LogIndex:
         return self._run_terms[bisect_right(self._run_indexes, index) - 1]
 
     def term_runs(self) -> tuple[TermRun, ...]:
-        """Return the terms of the log from `start` on."""
+        """Return the log's term runs from `start` onward."""
         start, _ = self.start()
         if start > self.last_index:
             return ()
@@ -232,7 +234,7 @@ class LogIndex:
         )
 
     def start(self) -> tuple[Index, Term]:
-        """Return the first readable index whose preceding term is known, and that term.
+        """Return the first readable index for which the previous entry's term is known, along with that term.
 
         The entry before ``first_index`` has been deleted. If its term is unknown, the log is treated as starting one
         entry later.
@@ -247,25 +249,25 @@ class LogIndex:
         return first + 1, self.term_of(first) or 0
 
     def locate(self, index: Index) -> Location:
-        """Return the location from which to read forward to find the entry at ``index``."""
+        """Return the disk location at which to start scanning for the entry at ``index``."""
         at = bisect_right(self._position_indexes, index) - 1
         if at < 0 or index > self.last_index:
-            raise InvariantViolation(f"index {index} has no position")
+            raise InvariantViolation(f"no disk position is recorded for index {index}")
         return Location(self._position_segments[at], self._position_offsets[at])
 
     def position_above(self, index: Index) -> Location | None:
-        """Return the first remembered batch whose entries are all above ``index``, or None if there is none."""
+        """Return the location of the first indexed batch whose entries all follow ``index``, or None."""
         at = bisect_right(self._position_indexes, index)
         if at == len(self._position_indexes):
             return None
         return Location(self._position_segments[at], self._position_offsets[at])
 
     def tail_index(self, bytes_max: int, ends: dict[int, int]) -> Index:
-        """Return the index of the first position within ``bytes_max`` of the end of the log.
+        """Return the log index of the first indexed position that is within ``bytes_max`` of the end of the log.
 
         Args:
-            bytes_max: bytes of log.
-            ends: where the batches of each segment end, by segment number.
+            bytes_max: the maximum distance from the end of the log, in bytes.
+            ends: the end offset of the last batch in each segment, keyed by segment number.
         """
         assert self._position_indexes, "the log has no entries"
         last = len(self._position_indexes) - 1
@@ -288,7 +290,7 @@ class LogIndex:
         return self.last_index if is_last else self._position_indexes[at] - 1
 
     def release(self, segment: int) -> None:
-        """Forget the positions before ``segment``, because the segments before it are deleted."""
+        """Discard the positions in all segments before ``segment``, because those segments are being deleted."""
         keep = 0
         while keep < len(self._position_segments) and self._position_segments[keep] < segment:
             keep += 1
@@ -301,7 +303,7 @@ class LogIndex:
     # --- invariants ----------------------------------------------------------------------------
 
     def check(self) -> None:
-        """Assert the invariants of the module docstring."""
+        """Assert the invariants listed in the module docstring."""
         assert self.first_index <= self.last_index + 1
         assert list(self._run_indexes) == sorted(set(self._run_indexes))
         assert list(self._run_terms) == sorted(set(self._run_terms))
@@ -315,7 +317,7 @@ class LogIndex:
     def check_recovered(self, *, allows_gap: bool = False) -> None:
         """Check the log after recovery has replayed it.
 
-        ``allows_gap`` permits missing entries between the newest checkpoint and the start of the log.
+        If ``allows_gap`` is set, entries may be missing between the latest checkpoint and the start of the log.
 
         Raises:
             WalCorruption: committed entries are missing.
@@ -328,10 +330,10 @@ class LogIndex:
         if self.first_index > self.snapshot.index + 1 and not allows_gap:
             raise WalCorruption(
                 f"the log begins at index {self.first_index} but the newest checkpoint is at "
-                f"{self.snapshot.index}: the segments between are missing"
+                f"{self.snapshot.index}, so the segments in between are missing"
             )
         if self.hard_state.term < self.last_term:
             raise WalCorruption(
-                f"the log ends with term {self.last_term} but raft was at "
-                f"term {self.hard_state.term}"
+                f"the last log entry has term {self.last_term}, but the hard state is only at term "
+                f"{self.hard_state.term}"
             )

@@ -1,7 +1,7 @@
 """Encodes and decodes the records of a batch, independently of their position in a file.
 
-A record is a head of 8 bytes (type, three zero bytes, body length), the body, and zero bytes up to a multiple of 8.
-Records have no checksums of their own, because a batch is verified as a whole.
+A record consists of an 8-byte header (the type, three zero bytes and the body length), followed by the body and zero
+padding to a multiple of 8 bytes. Records do not have their own checksums, because each batch is verified as a whole.
 """
 
 from __future__ import annotations
@@ -18,7 +18,7 @@ from zetcd.messages.codec import DECODE_ERRORS, decoder_of, encode
 from zetcd.messages.raft import ConfState, HardState, Life, LogEntry, SnapshotMetadata
 from zetcd.messages.storage import StorageAppend
 
-#: Records start at multiples of this.
+#: Records are aligned to this many bytes.
 RECORD_ALIGNMENT_BYTES: Final = 8
 
 _HEAD: Final = struct.Struct(">B3xI")
@@ -34,7 +34,7 @@ _decode_log_id: Final = decoder_of(Life).decode
 
 
 class RecordType(IntEnum):
-    """The first byte of a record. 0 is unused, so that zeroed space is never mistaken for a record."""
+    """The record type, stored in the first byte. Type 0 is unused so that zeros are never mistaken for a record."""
 
     ENTRIES = 1
     HARD_STATE = 2
@@ -45,20 +45,20 @@ class RecordType(IntEnum):
 
 
 class EntriesRecord(NamedTuple):
-    """Consecutive log entries of one term; they replace everything at ``first_index`` and above."""
+    """Consecutive log entries from a single term, which replace any entries from ``first_index`` onward."""
 
     first_index: Index
     term: Term
     #: Number of entries, at least 1.
     entries_count: int
-    #: MessagePack of ``tuple[LogEntry, ...]``.
+    #: The entries, as a MessagePack-encoded ``tuple[LogEntry, ...]``.
     payload: bytes
 
     def entries(self) -> tuple[LogEntry, ...]:
         """Return the decoded entries.
 
         Raises:
-            WalCorruption: the payload does not match the record's head.
+            WalCorruption: the payload does not match the record header.
         """
         try:
             entries = _decode_entries(self.payload)
@@ -71,34 +71,34 @@ class EntriesRecord(NamedTuple):
             for position, entry in enumerate(entries)
         ):
             raise WalCorruption(
-                f"entries from index {self.first_index} are not what their record says"
+                f"the entries starting at index {self.first_index} do not match their record header"
             )
         return entries
 
 
 class HardStateRecord(NamedTuple):
-    """Raft's hard state. The newest such record in the log applies."""
+    """Stores the Raft hard state. Each such record supersedes the previous one."""
 
     hard_state: HardState
 
 
 class CheckpointRecord(NamedTuple):
-    """Records that a snapshot of the state machine at this point of the log is durable."""
+    """Records that a snapshot of the state machine at a given log index has been persisted."""
 
     snapshot: SnapshotMetadata
 
 
 class TrailerRecord(NamedTuple):
-    """Last record of a full segment."""
+    """The last record in a full segment."""
 
-    #: Number of the segment that follows.
+    #: The number of the next segment.
     next_number: int
     #: The `SegmentHeader.first_index` of the next segment.
     next_index: Index
 
 
 class LogIdRecord(NamedTuple):
-    """The log's identity, and whether it counts towards quorums. The newest such record applies."""
+    """Stores the log id and whether the log counts toward the quorum. The latest such record takes precedence."""
 
     life: Life
 
@@ -112,7 +112,7 @@ def _framed(kind: RecordType, body: bytes) -> bytes:
 
 
 def encode_record(record: Record) -> bytes:
-    """Return the bytes of one record, padded to `RECORD_ALIGNMENT_BYTES`."""
+    """Serialize a record and pad it to a multiple of `RECORD_ALIGNMENT_BYTES`."""
     if type(record) is EntriesRecord:
         first_index, term, count, payload = record
         return _framed(RecordType.ENTRIES, _ENTRIES.pack(first_index, term, count, 0) + payload)
@@ -132,25 +132,25 @@ def encode_record(record: Record) -> bytes:
 
 
 def decode_records(body: bytes, count: int) -> Iterator[Record]:
-    """Yield the ``count`` records at the start of ``body``, the verified body of a batch.
+    """Decode and yield the first ``count`` records from a verified batch ``body``.
 
     Raises:
-        WalCorruption: a record is malformed although the checksum of its batch was right.
+        WalCorruption: a record is malformed even though the batch checksum is valid.
     """
     position = 0
     for _ in range(count):
         if position + _HEAD.size > len(body):
-            raise WalCorruption(f"record at +{position} lies outside its batch")
+            raise WalCorruption(f"record at +{position} is outside its batch")
         kind, length = _HEAD.unpack_from(body, position)
         start = position + _HEAD.size
         if start + length > len(body):
             raise WalCorruption(
-                f"record at +{position} has {length} bytes, more than its batch has"
+                f"record at +{position} is {length} bytes long and extends past the end of its batch"
             )
         try:
             yield _decode_record(kind, body[start : start + length])
         except (struct.error, *DECODE_ERRORS) as error:
-            raise WalCorruption(f"record at +{position} does not decode: {error}") from None
+            raise WalCorruption(f"record at +{position} cannot be decoded: {error}") from None
         position = start + length + -length % RECORD_ALIGNMENT_BYTES
 
 
@@ -176,7 +176,8 @@ def _decode_record(kind: int, body: bytes) -> Record:
 def entries_records(entries: Sequence[LogEntry]) -> list[EntriesRecord]:
     """Return one record for each run of ``entries`` with the same term."""
     if entries[0].term == entries[-1].term:
-        # This is the usual case. Terms never decrease, so all entries have the same term.
+        # Fast path for the common case. Terms never decrease, so if the first and last entries have the same term, all
+        # of them do.
         return [EntriesRecord(entries[0].index, entries[0].term, len(entries), encode(entries))]
     starts = [0, *(at for at in range(1, len(entries)) if entries[at].term != entries[at - 1].term)]
     runs = [entries[start:end] for start, end in pairwise([*starts, len(entries)])]
@@ -184,7 +185,7 @@ def entries_records(entries: Sequence[LogEntry]) -> list[EntriesRecord]:
 
 
 def append_records(appends: Sequence[StorageAppend], hard_state: HardState | None) -> list[Record]:
-    """Return the records of ``appends`` in replay order, then ``hard_state`` if given."""
+    """Return the records for ``appends`` in replay order, followed by one for ``hard_state`` if it is given."""
     records: list[Record] = []
     for append in appends:
         if append.snapshot is not None:

@@ -1,10 +1,10 @@
-"""Decides whether an invalid batch is a torn write that can be truncated, or corruption of the log.
+"""Classifies an invalid batch as either a torn write, which can be truncated, or log corruption.
 
-Only the last batch can be unsynced. A sector that was never written reads as zeros, because segments are zero-filled
-when they are created or truncated. So a batch is torn only if no valid batch follows it, and one of its sectors (or its
-end) is zero. The header counts the all-zero sectors in the clients' data, so these are not mistaken for missing ones. A
-damaged batch with no missing sector was corrupted after it was written. It may have been acknowledged, so it is never
-truncated.
+Only the last batch can be unsynced. Segments are zero-filled when they are created or truncated, so a sector that was
+never written reads as zeros. A batch is therefore considered torn only if no valid batch follows it and one of its
+sectors (or its end) is zeroed. The batch header records how many all-zero sectors the client data contains, so that
+they are not mistaken for missing sectors. A damaged batch with no missing sectors must have been corrupted after it was
+written. Such a batch may have been acknowledged, so it is never truncated.
 """
 
 from __future__ import annotations
@@ -26,9 +26,9 @@ from zetcd.core.wal.segment import SegmentHeader
 
 
 class Tail(IntEnum):
-    """What follows the last valid batch of a segment."""
+    """Classifies the data that follows the last valid batch in a segment."""
 
-    #: Zeros only.
+    #: The rest of the segment contains only zeros.
     CLEAN = 1
     #: A batch that was being written when the machine or the process stopped.
     TORN = 2
@@ -37,12 +37,12 @@ class Tail(IntEnum):
 
 
 class TailVerdict(NamedTuple):
-    """What to do with the end of a segment."""
+    """The result of examining the data after a segment's last valid batch."""
 
     tail: Tail
     #: A human-readable reason; empty if the tail is clean.
     reason: str = ""
-    #: Bytes of a torn write that must be zeroed, counted from the cursor.
+    #: The number of bytes, starting at the cursor, that must be zeroed to erase a torn write.
     dirty_bytes: int = 0
 
 
@@ -50,10 +50,11 @@ def classify_tail(rest: bytes, cursor: Cursor, segment: SegmentHeader, seed: int
     """Classify the bytes after the last valid batch.
 
     Args:
-        rest: the segment from ``cursor.offset`` to its end; a short file ends in zeros.
-        cursor: end of the last valid batch.
-        segment: header of the segment.
-        seed: its `SegmentHeader.seed`.
+        rest: the segment's contents from ``cursor.offset`` onward. A short file is treated as if it were padded with
+            zeros.
+        cursor: the end of the last valid batch.
+        segment: the segment header.
+        seed: the segment's `SegmentHeader.seed`.
     """
     dirty_bytes = len(rest.rstrip(b"\0"))
     if dirty_bytes == 0:
@@ -62,8 +63,7 @@ def classify_tail(rest: bytes, cursor: Cursor, segment: SegmentHeader, seed: int
     if later is not None:
         return TailVerdict(
             Tail.CORRUPT,
-            f"a damaged batch is followed by the valid batch {later.sequence} "
-            f"at offset {later.offset}",
+            f"a damaged batch is followed by valid batch {later.sequence} at offset {later.offset}",
         )
     header = _header_at_start(rest, seed)
     if header is None:
@@ -74,11 +74,11 @@ def classify_tail(rest: bytes, cursor: Cursor, segment: SegmentHeader, seed: int
     reach = rest[: header.length].ljust(header.length, b"\0")
     if _is_sector_missing(reach, header):
         return TailVerdict(
-            Tail.TORN, f"batch {header.sequence} was not written completely", dirty_bytes
+            Tail.TORN, f"batch {header.sequence} was only partially written", dirty_bytes
         )
     return TailVerdict(
         Tail.CORRUPT,
-        f"batch {header.sequence} fails its checksum although none of its sectors is missing",
+        f"batch {header.sequence} has an invalid checksum although none of its sectors is missing",
     )
 
 
@@ -93,17 +93,19 @@ def _classify_headless(rest: bytes, dirty_bytes: int) -> TailVerdict:
     head = rest[:BATCH_ALIGNMENT_BYTES]
     if not any(head):
         return TailVerdict(Tail.TORN, "the first sector of the last batch is missing", dirty_bytes)
-    # Every batch ends with an end mark. If only zeros follow the header, that mark is missing whatever the batch's
-    # length: the write never completed, or a bit flipped in free space.
+    # Every batch has an end mark. If the header is followed only by zeros, the mark is missing regardless of the
+    # batch's length, so either the write never completed or a bit flipped in free space.
     if dirty_bytes <= BATCH_ALIGNMENT_BYTES:
         return TailVerdict(Tail.TORN, "nothing follows the header of the last batch", dirty_bytes)
-    return TailVerdict(Tail.CORRUPT, "the batch header fails its checksum and records follow it")
+    return TailVerdict(
+        Tail.CORRUPT, "the batch header has an invalid checksum but is followed by records"
+    )
 
 
 def find_later_batch(rest: bytes, cursor: Cursor, seed: int) -> BatchHeader | None:
-    """Return the first valid header after the bad batch. Such a header proves that the bad batch was durable.
+    """Return the first valid header after a damaged batch. Finding one proves that the batch was durable.
 
-    The salted checksum, the offset and the sequence number keep bytes that a client stored from being mistaken for a
+    Checking the salted checksum, the offset and the sequence number prevents client data from being mistaken for a
     batch.
     """
     position = rest.find(BATCH_MAGIC, BATCH_ALIGNMENT_BYTES)
@@ -121,6 +123,6 @@ def _is_later(header: BatchHeader, cursor: Cursor, position: int) -> bool:
 
 
 def _is_sector_missing(batch: bytes, header: BatchHeader) -> bool:
-    """Return whether ``batch`` ends in a zero, or has more all-zero sectors than its header records."""
+    """Return whether ``batch`` ends with a zero byte or has more all-zero sectors than its header declares."""
     written = header.flags >> ZERO_SECTORS_SHIFT
     return batch[-1] == 0 or zero_sectors(batch, header.offset) > written

@@ -1,6 +1,6 @@
-"""The names and headers of the log's segments, independent of the content of batches.
+"""Defines the file names and headers of log segments, independently of the batches they contain.
 
-A header has a sector to itself, so that no later write can damage it.
+The segment header occupies its own sector, so that later writes cannot damage it.
 """
 
 from __future__ import annotations
@@ -14,17 +14,17 @@ import google_crc32c
 from zetcd.common.scalars import Index, NodeID, Term
 from zetcd.errors import WalCorruption
 
-#: Smallest unit that a disk writes whole or not at all.
+#: The smallest unit that a disk writes atomically.
 SECTOR_BYTES: Final = 512
-#: Bytes of a segment header; the first batch starts here.
+#: The size of a segment header, which is also the offset of the first batch.
 SEGMENT_HEADER_BYTES: Final = SECTOR_BYTES
-#: The format version of new logs. An existing log keeps its version. Format 1 is the only one that version 0.1.0 reads
-#: and writes. Format 2 adds records of type `RecordType.LOG_ID`.
+#: The format version used for new logs. Existing logs keep their current format. zetcd 0.1.0 supports only format 1,
+#: and format 2 adds `RecordType.LOG_ID` records.
 FORMAT_VERSION: Final = 2
-#: The format version once the cluster version is 0.4.0. The content is as in format 1 or 2, and the new number only
-#: makes earlier releases refuse the log.
+#: The format version used once the cluster version reaches 0.4.0. The contents are the same as in format 1 or 2; the
+#: only purpose of the new number is to make older releases reject the log.
 CLUSTER_FORMAT_VERSION: Final = 3
-#: The format versions that can be read. A log with any other version is refused.
+#: The supported format versions. A log with any other version is rejected.
 FORMAT_VERSIONS: Final = (1, 2, 3)
 MAGIC: Final = b"zetcdWAL"
 
@@ -34,23 +34,23 @@ _NAME: Final = re.compile(r"([0-9]{8})-([0-9a-f]{16})\.wal", re.ASCII)
 
 
 class SegmentHeader(NamedTuple):
-    """The metadata of a segment, and the state of the log at its start."""
+    """A segment's metadata, along with the state of the log at the start of the segment."""
 
     cluster_id: int
     member_id: NodeID
-    #: Position of the segment in the log, counted from 0.
+    #: The zero-based position of this segment in the log.
     number: int
-    #: Size in bytes of the whole file, header included.
+    #: Total file size in bytes, including the header.
     segment_bytes: int
-    #: The log's next index at the time when the segment was created.
+    #: The next log index at the time the segment was created.
     first_index: Index
-    #: Term of the entry before ``first_index``; 0 if there is none.
+    #: The term of the entry before ``first_index``, or 0 if there is none.
     previous_term: Term
     #: Sequence number of the segment's first batch.
     first_sequence: int
-    #: A random salt, so that bytes stored by a client cannot be mistaken for a batch of this segment.
+    #: A random salt that prevents client data from being mistaken for a batch in this segment.
     salt: int
-    #: Checksum chain of the log at the end of the previous segment; 0 for the first.
+    #: The chained checksum at the end of the previous segment, or 0 for the first segment.
     chain: int
     format_version: int = FORMAT_VERSION
     #: Whether the stored version is `CLUSTER_FORMAT_VERSION`. This does not affect `seed`, so an existing header can be
@@ -63,7 +63,7 @@ class SegmentHeader(NamedTuple):
 
     @property
     def seed(self) -> int:
-        """Initial value of the checksum of every batch header in this segment."""
+        """The seed for all batch header checksums in this segment."""
         return int(google_crc32c.value(self._packed(self.format_version)))
 
     def _packed(self, version: int) -> bytes:
@@ -91,21 +91,21 @@ class SegmentHeader(NamedTuple):
 
 
 def decode_segment_header(sector: bytes, name: str) -> SegmentHeader:
-    """Return the header of the segment file ``name`` from its first sector.
+    """Decode the header from the first sector of the segment file ``name``.
 
     Raises:
-        WalCorruption: the header is damaged, of another format version, or of another file.
+        WalCorruption: the header is damaged, has an unsupported format version, or belongs to a different file.
     """
     sector = sector.ljust(SEGMENT_HEADER_BYTES, b"\0")
     magic, version, header_bytes, *fields = _FIELDS.unpack_from(sector)
     if magic != MAGIC:
         raise WalCorruption(
-            f"segment {name}, offset 0: this is not the header of a zetcd log segment"
+            f"segment {name}, offset 0: the file does not start with a zetcd log segment header"
         )
     if version not in FORMAT_VERSIONS:
         raise WalCorruption(
-            f"segment {name}, offset 8: log format version {version} is not supported, "
-            f"this program reads versions 1 to {FORMAT_VERSIONS[-1]}; start the version of zetcd that wrote it"
+            f"segment {name}, offset 8: log format version {version} is not supported (this release supports "
+            f"versions 1 to {FORMAT_VERSIONS[-1]}); use the version of zetcd that wrote the log"
         )
     (crc,) = _CRC.unpack_from(sector, _FIELDS.size)
     is_upgraded, end = version == CLUSTER_FORMAT_VERSION, _FIELDS.size + _CRC.size
@@ -114,21 +114,21 @@ def decode_segment_header(sector: bytes, name: str) -> SegmentHeader:
         crc != google_crc32c.value(sector[: _FIELDS.size] + behind)
         or header_bytes != SEGMENT_HEADER_BYTES
     ):
-        raise WalCorruption(f"segment {name}, offset 0: the segment header fails its checksum")
+        raise WalCorruption(f"segment {name}, offset 0: the segment header has an invalid checksum")
     if any(sector[end + len(behind) :]):
         raise WalCorruption(
-            f"segment {name}, offset 0: the reserved part of the header is not zero"
+            f"segment {name}, offset 0: the reserved part of the header contains nonzero bytes"
         )
     header = SegmentHeader(*fields)._replace(
         format_version=behind[0] if behind else version, is_upgraded=is_upgraded
     )
     if header.name != name:
-        raise WalCorruption(f"segment {name}, offset 0: the file was renamed, it is {header.name}")
+        raise WalCorruption(f"segment {name}, offset 0: the file was renamed from {header.name}")
     return header
 
 
 def is_of_later_release(sector: bytes) -> bool:
-    """Return whether a later release wrote this header, as opposed to its version field being damaged."""
+    """Return whether this header was written by a newer release, rather than having a damaged version field."""
     sector = sector.ljust(SEGMENT_HEADER_BYTES, b"\0")
     magic, version, *fields = _FIELDS.unpack_from(sector)
     if magic != MAGIC or version <= FORMAT_VERSIONS[-1]:
@@ -143,11 +143,11 @@ def is_of_later_release(sector: bytes) -> bool:
 
 
 def segment_name(number: int, first_index: Index) -> str:
-    """Return the file name of a segment; names sort in log order."""
+    """Return the file name for a segment. Segment names sort in log order."""
     return f"{number:08d}-{first_index:016x}.wal"
 
 
 def parse_segment_name(name: str) -> int | None:
-    """Return the number of the segment called ``name``, None if it is not a segment's name."""
+    """Parse the segment number from a file name, or return None if ``name`` is not a valid segment name."""
     match = _NAME.fullmatch(name)
     return int(match[1]) if match else None

@@ -1,9 +1,10 @@
-r"""The fan-out of events: who watches what, who has seen how much, and what each is sent next.
+r"""Fans out events to watchers, tracking each watcher's key range, position and pending responses.
 
 How it works
-    The apply actor sends each revision after committing it (`EventBatch`), and the gateways forward clients' requests
-    (`WatchForward`). The `Hub` turns both into `Delivery` objects with encoded responses, and never blocks. A turn
-    consists of any number of `Hub.step` calls and one `Hub.ready` call, whose work is bounded.
+    The apply actor publishes each revision after committing it (`EventBatch`), and the gateways forward client requests
+    (`WatchForward`). The `Hub` processes both without blocking, and produces `Delivery` objects that contain encoded
+    responses. Each event loop iteration makes any number of `Hub.step` calls, followed by one `Hub.ready` call that
+    does a bounded amount of work.
 
     Each watcher is in one of three groups, as in etcd:
 
@@ -25,25 +26,26 @@ How it works
                    |
                    +--> canceled, if its position was compacted: never a silent skip
 
-    A client that stops reading therefore costs only its positions and a bounded number of victims'
-    batches. The store is not read for its watchers until it grants credit again.
+    If a client stops reading, the hub retains only its watchers' positions and a bounded number of pending batches. The
+    hub does not read the store for those watchers until the client grants more credit.
 
-    Shared events. Watchers of the same range share a `Span`, which finds them in one lookup (`watcher_group`), and
-    those that also request the same form of events share the encoded bytes (`response`): a response is a shared head
-    and tail around a sequence and a watch id. Batches that arrive in one turn are merged, so under load a watcher gets
-    fewer and larger responses.
+    Shared events. Watchers on the same range share a `Span`, so a single lookup finds all of them (`watcher_group`). If
+    they also use the same options, they share the encoded events (`response`), because their responses differ only in
+    the sequence number and watch id between a common head and tail. Batches that arrive in the same event loop
+    iteration are merged, so watchers receive fewer but larger responses under load.
 
-    Missing batches. Revisions are numbered without gaps, so a gap between batches shows that some were lost when the
-    apply actor restarted (or that a snapshot was installed). The synced watchers that may miss something become
-    unsynced and read the store. The store may be ahead of the batches: a watcher that has read the store has a
-    ``next_revision`` beyond the hub's, and batches are skipped up to it.
+    Missing batches. Revisions are consecutive, so a gap between two batches means either that batches were lost when
+    the apply actor restarted, or that a snapshot was installed. Any synced watchers that may have missed events become
+    unsynced and catch up from the store. Because the store can be ahead of the batches, a watcher that has caught up
+    may have a ``next_revision`` beyond the hub's revision. The watcher skips incoming batches until they reach that
+    point.
 
-    Restart. The hub keeps nothing on disk. When the watch actor restarts, each gateway registers
-    its streams again (`WatchRegister`) with the next sequence, the open credit and each watcher's
-    next revision, and clients notice nothing.
+    Restart. The hub has no persistent state. When the watch actor restarts, each gateway re-registers its streams
+    (`WatchRegister`), supplying the next sequence number, the remaining credit and each watcher's next revision. The
+    restart is invisible to clients.
 
 Worked example
-    Watcher 0 watches the prefix "a" from now on; the store is at revision 4.
+    The store is at revision 4, and watcher 0 starts watching for new changes under the prefix "a".
 
     >>> from random import Random
     >>> from zetcd.messages.codec import decoder_of
@@ -65,15 +67,16 @@ Worked example
     ...  for r in (decode(body) for _, body in delivery.bodies)]
     [(1, True, 4, 0), (2, False, 5, 1)]
 
-What etcd does differently
-    etcd sleeps 100 ms between rounds for unsynced watchers, whereas zetcd starts the next round as long as any watcher
-    can receive events. etcd puts the store's revision in the header of a catch-up response even if more events follow,
-    whereas zetcd puts the revision up to which the watcher has all events. An empty key with an empty range_end selects
-    the whole keyspace.
+Differences from etcd
+    etcd sleeps for 100 ms between catch-up rounds for unsynced watchers, whereas zetcd keeps running rounds as long as
+    any watcher can receive events. In the header of a catch-up response, etcd reports the store's revision even if more
+    events follow, whereas zetcd reports the revision up to which the watcher has received all events. In zetcd, an
+    empty key with an empty range_end selects the entire keyspace.
 
 Limits
-    Several duties are left to the gateway. It checks permissions (with `watched_range`), limits the streams and
-    watchers of a session, gets the read index for a watcher "from now", and closes streams that require a leader.
+    The gateway, rather than the hub, is responsible for checking permissions (using `watched_range`), limiting the
+    number of streams and watchers per session, obtaining a read index for watchers that start at the current revision,
+    and closing streams that require a leader.
 """
 
 from zetcd.core.watch.hub import Hub, WatchOptions

@@ -1,8 +1,8 @@
-"""Catches up unsynced watchers from the store, fairly and in rounds of bounded size.
+"""Brings unsynced watchers up to date from the store, in fairly scheduled rounds of bounded size.
 
-Streams take turns, and so do the watchers of a stream. A round reads one window of revisions, starting at the
-position of the watcher whose turn it is, and all watchers within that window share the read. Thousands of lagging
-watchers on one stream therefore delay another stream by only one round.
+Streams are served in round-robin order, as are the watchers within each stream. Each round reads a window of revisions
+that starts at the next watcher's position, and all watchers within that window share the read. As a result, even a
+stream with thousands of lagging watchers delays another stream by only one round.
 """
 
 from __future__ import annotations
@@ -22,12 +22,12 @@ from zetcd.messages.node import RevisionEvents
 if TYPE_CHECKING:
     from zetcd.core.watch.hub import Hub
 
-#: Number of watchers that a round examines for each one that it may select.
+#: The maximum number of watchers examined per round, as a multiple of the number that can be selected.
 SCAN_FACTOR = 4
 
 
 def catch_up(hub: Hub, now: float) -> None:
-    """Run one catch-up round, if any watcher can be sent events."""
+    """Run one catch-up round if any unsynced watcher is able to receive events."""
     if not hub.runnable or now < hub.catch_up_due:
         return
     chosen, streams = _choose(hub)
@@ -39,7 +39,7 @@ def catch_up(hub: Hub, now: float) -> None:
         else:
             _serve(hub, chosen, first)
     for watcher in chosen:
-        # The watcher may be gone, because cancelling another watcher can close the whole stream.
+        # The watcher may have been removed, because canceling another watcher can close the entire stream.
         if watcher.is_in_stream:
             hub.settle(watcher)
     for stream in streams:
@@ -48,7 +48,7 @@ def catch_up(hub: Hub, now: float) -> None:
 
 
 def _choose(hub: Hub) -> tuple[list[Watcher], list[Stream]]:
-    """Remove this round's watchers from the unsynced group. Return them and the streams that were examined."""
+    """Dequeue the unsynced watchers for this round, and return them along with the streams that were examined."""
     watchers_max = hub.options.sync_watchers_max
     quantum = max(1, watchers_max // len(hub.runnable))
     window = _Window(hub)
@@ -60,7 +60,7 @@ def _choose(hub: Hub) -> tuple[list[Watcher], list[Stream]]:
         del hub.runnable[stream]
         taken = _choose_of_stream(stream, window, quantum) if stream.can_send_events() else 0
         (served if taken else passed_over).append(stream)
-    # Put the skipped streams before those just served, so that one of them chooses the next window.
+    # Queue the skipped streams ahead of the ones just served, so that a skipped stream determines the next window.
     return window.chosen, passed_over + served
 
 
@@ -89,7 +89,7 @@ class _Window:
         self.chosen: list[Watcher] = []
 
     def take(self, watcher: Watcher) -> bool:
-        """Select the watcher if its position is within the window, or cancel it if its history is compacted."""
+        """Select the watcher if it is within the window, or cancel it if its next revision has been compacted."""
         compact_revision = self._hub.history.compact_revision
         if watcher.next_revision < compact_revision:
             cancel_compacted(self._hub, watcher, compact_revision)
@@ -129,9 +129,9 @@ def _serve(hub: Hub, chosen: list[Watcher], first: Revision) -> None:
         fragment_bytes=hub.options.fragment_bytes,
         room_bytes=hub.options.response_bytes_max,
     )
-    #: Where to resume the watchers that could not be sent everything.
+    #: The revision at which to resume each watcher that did not receive all of its events.
     stopped: dict[Watcher, Revision] = {}
-    #: Watchers for which even a single revision is too large.
+    #: Watchers whose next revision is too large to send in one round.
     large: list[Watcher] = []
     for span, events in hits.items():
         span_composer = SpanComposer(composer, events)
@@ -154,7 +154,7 @@ def _serve(hub: Hub, chosen: list[Watcher], first: Revision) -> None:
 
 
 def _read(hub: Hub, first: Revision) -> tuple[list[RevisionEvents], Revision]:
-    """Read a round's revisions from ``first`` on, and return them with the last revision covered.
+    """Read one round's revisions, starting at ``first``. Return them along with the last revision covered.
 
     Reading stops before a revision that is too large to read at once.
     """

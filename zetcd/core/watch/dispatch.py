@@ -1,4 +1,4 @@
-"""Hands batches to the synced watchers, and notices missing batches."""
+"""Dispatches event batches to synced watchers and detects missing batches."""
 
 from __future__ import annotations
 
@@ -15,24 +15,26 @@ from zetcd.messages.node import EventBatch, RevisionEvents
 if TYPE_CHECKING:
     from zetcd.core.watch.hub import Hub
 
-#: A turn processes no further revisions once it has found this many matches between events and watched ranges.
+#: Once this many matches between events and watched ranges have been found, the remaining revisions are deferred to the
+#: next event loop iteration.
 MATCHES_MAX: Final = 200_000
 
 
 def revision_bytes(revision_events: RevisionEvents) -> int:
-    """Return about how many bytes the events of a revision take."""
+    """Estimate the total size of a revision's events, in bytes."""
     return sum(event_bytes(event) for event in revision_events.events)
 
 
 def enqueue(hub: Hub, batch: EventBatch) -> None:
-    """Queue a batch from the apply actor. Known revisions are dropped, and a gap is filled from the store."""
+    """Queue a batch from the apply actor, dropping duplicate revisions and filling any gap from the store."""
     hub.raft_term = max(hub.raft_term, batch.raft_term)
     fresh = [item for item in batch.revisions if item.revision > hub.queue_revision]
     expected = range(hub.queue_revision + 1, batch.current_revision + 1)
-    # Compare the lengths first, because forcing a new cluster skips a billion revisions.
+    # Compare the lengths first, because the expected range can be huge. Forcing a new cluster skips a billion
+    # revisions.
     is_complete = len(fresh) == len(expected) and [it.revision for it in fresh] == list(expected)
     size = sum(map(revision_bytes, fresh))
-    # A large revision is read from the store, in slices.
+    # Large revisions bypass the queue and are read from the store in slices.
     is_complete = is_complete and all(len(it.events) <= hub.options.events_max for it in fresh)
     # If revisions are missing or the queue is full, the synced watchers catch up from the store instead.
     if not is_complete or hub.queue_bytes + size > hub.options.queue_bytes_max:
@@ -44,7 +46,7 @@ def enqueue(hub: Hub, batch: EventBatch) -> None:
 
 
 def resynchronise(hub: Hub, revision: Revision) -> None:
-    """Make the synced watchers that may lack events up to ``revision`` catch up from the store."""
+    """Mark watchers that may have missed events up to ``revision`` as unsynced, so they catch up from the store."""
     hub.queue.clear()
     hub.queue_bytes = 0
     before, hub.revision = hub.revision, max(hub.revision, revision)
@@ -57,7 +59,7 @@ def resynchronise(hub: Hub, revision: Revision) -> None:
 
 
 def check_stale(hub: Hub, now: float) -> None:
-    """Resynchronise if the store has been ahead of the hub for a whole interval without a batch arriving."""
+    """Resync from the store if it has been ahead of the hub for a full interval and no batch has arrived."""
     if now < hub.stale_due:
         return
     hub.stale_due = now + hub.options.stale_interval
@@ -69,7 +71,10 @@ def check_stale(hub: Hub, now: float) -> None:
 
 
 def retire_victims(hub: Hub, now: float) -> None:
-    """Drop the pending batches of watchers that have been blocked too long. They will catch up from the store."""
+    """Drop the pending batches of watchers that have been blocked for too long.
+
+    These watchers will catch up from the store instead.
+    """
     while hub.victims and hub.victims[0][0] + hub.options.victim_age_max <= now:
         since, watcher = hub.victims.popleft()
         if watcher.is_in_stream and watcher.pending and watcher.pending_since == since:
@@ -85,7 +90,7 @@ def hand_out(hub: Hub, now: float) -> None:
         return
     hits, count = matches(hub.synced, taken, 2 * MATCHES_MAX)
     if not count:
-        # The revision matches too many ranges, so their watchers take turns reading it from the store.
+        # The revision matches too many watched ranges, so let the watchers read it from the store in round-robin order.
         resynchronise(hub, hub.queue_revision)
         return
     if count < len(taken):
@@ -109,11 +114,12 @@ def hand_out(hub: Hub, now: float) -> None:
 def matches(
     group: WatcherGroup, revisions: Sequence[RevisionEvents], give_up_at: int = 0
 ) -> tuple[dict[Span, list[PreparedEvent]], int]:
-    """Find the matching events, in order, for each span of ``group``.
+    """Find the events that match each span in ``group``, preserving their order.
 
     Returns:
-        The events by span, and the number of revisions covered: no further one is taken after `MATCHES_MAX`.
-        The number is 0 if ``give_up_at`` pairs were reached within a revision.
+        The matching events for each span, and the number of revisions processed. No new revision is started after
+        `MATCHES_MAX` matches. The number of revisions is 0 if the match count reaches ``give_up_at`` in the middle of a
+        revision.
     """
     hits: dict[Span, list[PreparedEvent]] = {}
     if not len(group):
@@ -136,7 +142,7 @@ def matches(
 
 
 class SpanComposer:
-    """Encodes the events of one watched range, once for all watchers with the same options and position."""
+    """Encodes a watched range's events, sharing the result among watchers with the same options and position."""
 
     __slots__ = ("_chunks", "_composer", "_events", "_first", "stopped_at")
 
@@ -145,7 +151,7 @@ class SpanComposer:
         self._events = events
         self._first = events[0].revision
         self._chunks: dict[tuple[Variant, int], tuple[tuple[Chunk, ...], Revision]] = {}
-        #: The first revision that did not fit in the last call of `chunks`, or 0 if all did.
+        #: The first revision that did not fit during the latest call to `chunks`, or 0 if everything fit.
         self.stopped_at: Revision = 0
 
     def chunks(self, watcher: Watcher) -> tuple[Chunk, ...]:

@@ -1,9 +1,10 @@
 """Decides which responses each watcher gets next, and manages the synced, unsynced and victim groups.
 
-The parts of a turn are free functions over the `Hub`, one module each: `request` (client requests), `dispatch` (batches
-to synced watchers), `catch_up` (past revisions to unsynced ones), `large_revision`, `progress`.
+The processing steps are plain functions that operate on the `Hub`, each in its own module: `request` (handles client
+requests), `dispatch` (sends new batches to synced watchers), `catch_up` (sends past revisions to unsynced watchers),
+`large_revision` and `progress`.
 
-The hub must never wait, read a clock, or hold a snapshot of the store beyond a turn.
+The hub must never block, read the clock, or hold a store snapshot across event loop iterations.
 """
 
 from __future__ import annotations
@@ -36,52 +37,57 @@ _MIB = 1024 * 1024
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class WatchOptions:
-    """Limits of a `Hub`. Times are seconds."""
+    """Limits and intervals for a `Hub`. All times are in seconds."""
 
     #: Interval between a watcher's progress notifications (etcd: 10 min).
     progress_interval: float = 600.0
-    #: Response size above which a ``fragment`` watcher gets fragments (etcd: request limit + 512 KiB).
+    #: Responses larger than this are split for watchers that set ``fragment`` (etcd: request limit + 512 KiB).
     fragment_bytes: int = 2 * _MIB
-    #: Size limit of the events that one turn encodes. A larger revision is always sent in fragments.
+    #: Maximum total size of the events encoded per event loop iteration. A revision that exceeds this size is always
+    #: sent in fragments.
     response_bytes_max: int = 32 * _MIB
-    #: A revision with more events than this is read from the store in slices, instead of from memory.
+    #: Revisions with more than this many events are read from the store in slices instead of being served from memory.
     events_max: int = 4_096
-    #: Maximum number of unsynced watchers caught up in one turn (etcd: 512).
+    #: Maximum number of unsynced watchers served per event loop iteration (etcd: 512).
     sync_watchers_max: int = 512
-    #: Maximum number of revisions that one turn reads for unsynced watchers, or hands to synced ones (etcd: 1000).
+    #: Maximum number of revisions read for unsynced watchers, or dispatched to synced watchers, per event loop
+    #: iteration (etcd: 1000).
     sync_revisions_max: int = 1000
-    #: Size limit of the events in one turn's read, and in one response. A revision is never split, so the last revision
-    #: may exceed the limit.
+    #: Maximum total size of the events read per event loop iteration, and of the events in a single response. Revisions
+    #: are never split, so the last one may exceed the limit.
     sync_bytes_max: int = 2 * _MIB
-    #: Delay before the store is read again if it was behind the watchers' positions (etcd: 100 ms).
+    #: How long to wait before reading the store again when it is behind the watchers (etcd: 100 ms).
     catch_up_retry_interval: float = 0.1
-    #: Delay before retrying a gateway that accepts no data (etcd: 10 ms).
+    #: How long to wait before retrying a gateway that is not accepting data (etcd: 10 ms).
     victim_retry_interval: float = 0.01
-    #: How long a blocked watcher (a victim) keeps its pending batch. After that it must catch up from the store.
+    #: How long a blocked watcher (a victim) retains its pending batch before it has to catch up from the store instead.
     victim_age_max: float = 1.0
-    #: Total size limit of the batches held for blocked watchers. Beyond it, watchers must catch up from the store.
+    #: Maximum total size of the batches buffered for blocked watchers. Watchers whose batches do not fit must catch up
+    #: from the store.
     victim_bytes_max: int = 64 * _MIB
-    #: Size limit of the queued batches. Beyond it, the synced watchers read from the store instead.
+    #: Maximum total size of the queued batches. If the queue overflows, synced watchers catch up from the store
+    #: instead.
     queue_bytes_max: int = 64 * _MIB
-    #: Size limit of one `WatchDelivery`. Its last response, with all its fragments, may exceed it.
+    #: Maximum size of a `WatchDelivery`. The last response is added with all of its fragments, so it may exceed the
+    #: limit.
     delivery_bytes_max: int = 1 * _MIB
-    #: A stream's initial credit in messages and bytes, as the protocol defines it.
+    #: A stream's initial credit in messages and bytes, as defined by the protocol.
     credit_initial: tuple[int, int] = WATCH_CREDIT_INITIAL
-    #: Limits on a stream's unused credit, so that a client cannot accumulate it without bound.
+    #: Caps on a stream's unused credit, which prevent a client from accumulating credit indefinitely.
     credit_messages_max: int = 65_536
     credit_bytes_max: int = 64 * _MIB
-    #: Maximum number of responses that may wait for credit. If a client keeps sending requests without reading the
-    #: responses, its stream is closed.
+    #: Maximum number of responses that can be queued while a stream waits for credit. If a client keeps sending
+    #: requests without reading the responses, its stream is closed.
     answers_waiting_max: int = 16_384
-    #: After this time without a batch, the hub reads any unannounced revisions from the store.
+    #: If no batch arrives for this long, the hub checks the store for revisions that it has missed.
     stale_interval: float = 0.5
 
 
 class RandomSource(Protocol):
-    """The source of jitter for progress notifications, such as a `random.Random`."""
+    """A random number generator, such as `random.Random`, used to add jitter to progress notifications."""
 
     def random(self) -> float:
-        """Return a number in [0, 1)."""
+        """Return a random number in the range [0, 1)."""
         ...
 
 
@@ -90,58 +96,65 @@ HubMessage = EventBatch | LeaderInfo | WatchForward | WatchRegister | WatchSessi
 
 
 class Hub:
-    """Distributes one member's events to its watchers. A turn is any number of `step` calls, then one `ready`.
+    """Distributes a member's events to its watchers.
+
+    In each event loop iteration, call `step` any number of times and then call `ready` once.
 
     Invariants
-        - A watcher of a stream is in exactly one group, the one its state names (`Watcher`).
-        - ``queue`` holds exactly the revisions (``revision``, ``queue_revision``].
-        - A stream with unsynced watchers is in ``runnable`` or ``woken``, or it cannot send events
-          and is woken by credit (`WatchCredit`) or by room (`Gateway.waiting`).
+        - Every watcher on a stream belongs to exactly one group, as indicated by its state (see `Watcher`).
+        - ``queue`` contains exactly the revisions in the range (``revision``, ``queue_revision``].
+        - A stream with unsynced watchers is either in ``runnable`` or ``woken``, or is blocked. A blocked stream is
+          woken when it receives credit (`WatchCredit`) or when its gateway has room again (`Gateway.waiting`).
     """
 
     def __init__(self, history: PastRevisions, rng: RandomSource, options: WatchOptions) -> None:
-        """Start at revision 0 with no watchers. `resynchronise` moves the hub to the store's revision."""
+        """Initialize the hub at revision 0 with no watchers.
+
+        Call `resynchronise` to advance it to the store's revision.
+        """
         self.history = history
         self.rng = rng
         self.options = options
-        #: The revision up to which every synced watcher has been given all events.
+        #: All synced watchers have been sent every event up to this revision.
         self.revision: Revision = 0
         self.raft_term: Term = 0
         self.queue: deque[RevisionEvents] = deque()
         self.queue_revision: Revision = 0
         self.queue_bytes = 0
         self.gateways: dict[int, Gateway] = {}
-        #: Closed streams whose watchers have yet to be removed. Their credit is 0, so nothing is sent to them.
+        #: Closed streams whose watchers have not been removed yet. These streams have no credit, so nothing is sent on
+        #: them.
         self.closed: list[Stream] = []
         self.synced = WatcherGroup()
         self.large = LargeRevisions()
-        #: Streams with unsynced watchers that can be sent events, in the order of their turns.
+        #: Streams that have unsynced watchers and are able to send events, in round-robin order.
         self.runnable: dict[Stream, None] = {}
-        #: The earliest time for the next catch-up round, set when the store was behind.
+        #: The earliest time at which the next catch-up round may run. This is set when the store is behind the
+        #: watchers.
         self.catch_up_due = 0.0
-        #: Streams that can send again, because they have new credit or their gateway has room.
+        #: Streams that have been unblocked, because they received new credit or their gateway is no longer full.
         self.woken: dict[Stream, None] = {}
-        #: The blocked watchers as (time blocked, watcher), oldest first. An item is stale if its time differs from
-        #: `Watcher.pending_since`.
+        #: A (time blocked, watcher) pair for each blocked watcher, oldest first. A pair is stale if its time differs
+        #: from `Watcher.pending_since`.
         self.victims: deque[tuple[float, Watcher]] = deque()
         self.victim_bytes = 0
-        #: Heap of (time, serial, watcher).
+        #: A heap of (due time, serial number, watcher) tuples.
         self.progress_timers: list[tuple[float, int, Watcher]] = []
         self.timer_serial = 0
-        #: Number of watchers of all groups.
+        #: Total number of watchers across all groups.
         self.watchers_total = 0
-        #: Number of watchers with ``progress_notify``.
+        #: Number of watchers that have ``progress_notify`` set.
         self.progress_watchers_count = 0
-        #: Streams that asked for progress in this turn.
+        #: Streams that requested a progress notification in this event loop iteration.
         self.progress_requests: dict[Stream, None] = {}
         self.stale_due = 0.0
-        #: The hub's revision at the last check if the store was ahead of it then, and otherwise -1.
+        #: The hub's revision at the previous staleness check, or -1 if the store was not ahead of the hub at that time.
         self.stale_revision: Revision = -1
 
     # --- input ---------------------------------------------------------------------------------
 
     def step(self, message: HubMessage, *, gateway: int = 0, now: float = 0.0) -> None:
-        """Handle one message. ``gateway`` is the number of the sending gateway, and ``now`` is in seconds."""
+        """Handle a message. ``gateway`` identifies the gateway that sent it, and ``now`` is the time in seconds."""
         if type(message) is EventBatch:
             dispatch.enqueue(self, message)
         elif type(message) is WatchForward:
@@ -154,24 +167,24 @@ class Hub:
             self.raft_term = max(self.raft_term, message.term)
 
     def gateway_started(self, gateway: int) -> None:
-        """Drop all state of a gateway, because it has restarted without sessions."""
+        """Discard all state for a gateway that has restarted and therefore lost its sessions."""
         known = self.gateways.pop(gateway, None)
         if known is not None:
             for session_id in list(known.sessions):
                 request.close_session(self, known, session_id)
 
     def resynchronise(self) -> None:
-        """Continue from the store, because batches may be missing after a start or a restart of the apply actor."""
+        """Resync from the store, since batches may have been missed at startup or when the apply actor restarted."""
         dispatch.resynchronise(self, self.store_revision)
 
     def set_room(self, gateway: int, room_bytes: int) -> None:
-        """Set how many bytes may be produced for a gateway in this turn; 0 if the gateway is blocked."""
+        """Set a gateway's output budget for this event loop iteration, in bytes. Pass 0 if the gateway is blocked."""
         self.gateway(gateway).room_bytes = room_bytes
 
     # --- output --------------------------------------------------------------------------------
 
     def ready(self, now: float) -> list[Delivery]:
-        """Do one turn's bounded work, and return the deliveries produced since the last call."""
+        """Perform a bounded amount of work, and return the deliveries produced since the last call."""
         request.remove_closed(self)
         dispatch.check_stale(self, now)
         dispatch.retire_victims(self, now)
@@ -189,7 +202,7 @@ class Hub:
         return deliveries
 
     def next_timer(self, now: float) -> float | None:
-        """Return when `ready` next has work without further input, or None if it has none."""
+        """Return the time at which `ready` should next be called if no input arrives, or None if no work is pending."""
         if self.queue or self.woken or self.closed:
             return now
         if self.large.transfers and self.large.can_advance():
@@ -224,25 +237,25 @@ class Hub:
     def streams_count(self) -> int:
         return sum(1 for _ in self._streams())
 
-    # --- what the parts of a turn share ----------------------------------------------------------
+    # --- helpers shared by the processing steps --------------------------------------------------
 
     @property
     def store_revision(self) -> Revision:
-        """Newest revision known to exist."""
+        """The latest revision that is known to exist."""
         return max(self.history.current_revision, self.queue_revision)
 
     def header(self, revision: Revision) -> ResponseHeader:
         return ResponseHeader(revision, self.raft_term)
 
     def gateway(self, number: int) -> Gateway:
-        """Return the gateway with this number, and create it if necessary."""
+        """Return the gateway with the given number, creating it if necessary."""
         gateway = self.gateways.get(number)
         if gateway is None:
             gateway = self.gateways[number] = Gateway(number)
         return gateway
 
     def settle(self, watcher: Watcher) -> None:
-        """Add an ungrouped watcher to the synced or the unsynced group, according to its position."""
+        """Add an ungrouped watcher to the synced or unsynced group, depending on whether it is up to date."""
         if watcher.next_revision > self.revision:
             watcher.state = WatcherState.SYNCED
             self.synced.add(watcher)
@@ -250,17 +263,18 @@ class Hub:
             self.make_unsynced(watcher)
 
     def make_unsynced(self, watcher: Watcher) -> None:
-        """Add an ungrouped watcher to the unsynced group, where it waits for the store to be read."""
+        """Add an ungrouped watcher to the unsynced group so that it catches up from the store."""
         watcher.state = WatcherState.UNSYNCED
         watcher.stream.unsynced[watcher] = None
         if watcher.stream.can_send_events():
             self.runnable[watcher.stream] = None
 
     def withhold(self, watcher: Watcher, chunks: tuple[Chunk, ...], now: float) -> None:
-        """Hold ``chunks`` for a watcher that cannot be sent them now, which makes it a victim.
+        """Buffer ``chunks`` for a blocked watcher, and add the watcher to the victim group.
 
-        The watcher must not be in a group. If the chunks exceed `victim_bytes_max`, they are dropped, and the watcher
-        becomes unsynced at ``pending_revision``. Otherwise it resumes at ``next_revision`` after they are sent.
+        The watcher must not already belong to a group. If buffering the chunks would exceed `victim_bytes_max`, they
+        are dropped and the watcher becomes unsynced at ``pending_revision``. Otherwise, the watcher resumes at
+        ``next_revision`` once the chunks have been sent.
         """
         size = sum(chunk.size for chunk in chunks)
         if self.victim_bytes + size > self.options.victim_bytes_max:
@@ -270,19 +284,19 @@ class Hub:
         watcher.state = WatcherState.VICTIM
         watcher.pending, watcher.pending_bytes, watcher.pending_since = chunks, size, now
         watcher.stream.victims[watcher] = None
-        # Called for its side effect, which queues the stream if it is blocked only by a full gateway.
+        # Called for its side effect of queuing the stream if it is blocked only because the gateway is full.
         watcher.stream.has_credit()
         self.victim_bytes += size
         self.victims.append((now, watcher))
 
     def release(self, watcher: Watcher) -> None:
-        """Remove a victim from its group, and discard its pending chunks."""
+        """Remove a watcher from the victim group and discard its pending chunks."""
         del watcher.stream.victims[watcher]
         self.victim_bytes -= watcher.pending_bytes
         watcher.pending, watcher.pending_bytes = (), 0
 
     def remove(self, watcher: Watcher) -> None:
-        """Take a watcher out of its group and its stream."""
+        """Remove a watcher from its group and its stream."""
         transfer = watcher.stream.transfer
         if transfer is not None and transfer.watcher is watcher:
             self.large.end(self, transfer)
@@ -297,7 +311,7 @@ class Hub:
         self.progress_watchers_count -= watcher.progress_notify
 
     def deliver(self, watcher: Watcher, chunks: tuple[Chunk, ...]) -> int:
-        """Send as many chunks as the stream allows now; return how many."""
+        """Send as many chunks as the stream can currently accept, and return the number sent."""
         stream = watcher.stream
         for sent, chunk in enumerate(chunks):
             if not stream.can_send_events():

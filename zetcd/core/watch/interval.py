@@ -1,8 +1,9 @@
-"""Finds the ranges that contain a key without looking at all ranges.
+"""Finds the ranges that contain a key without scanning every range.
 
-`IntervalList` keeps the ranges sorted by start, in blocks that each record their largest end. A query scans only the
-blocks that start at or before the key and end after it. Finding them takes n / 128 cheap comparisons, and needs no
-balanced tree. Nearly all watches are prefix ranges, which `watcher_group` indexes separately.
+`IntervalList` sorts the ranges by start key and stores them in blocks, each of which tracks its largest end key. A
+lookup scans only the blocks that start at or before the key and end after it. Finding those blocks takes n / 128 cheap
+comparisons, so no balanced tree is needed. Almost all watches are on prefixes, which `watcher_group` indexes
+separately.
 """
 
 from __future__ import annotations
@@ -12,12 +13,13 @@ from typing import Final, Generic, TypeVar
 
 T = TypeVar("T")
 
-#: Maximum number of ranges in a block. This is about the square root of 10,000, the size that the list is tuned for.
+#: Maximum number of ranges per block. The list is tuned for 10,000 ranges, and this is roughly the square root of that
+#: number.
 BLOCK_MAX: Final = 128
 
 
 def prefix_end(prefix: bytes) -> bytes:
-    r"""Return the end of the range of all keys that start with ``prefix``; b"\0" if there is none.
+    r"""Return the range end that covers all keys starting with ``prefix``, or b"\0" if there is no upper bound.
 
     >>> prefix_end(b"ab"), prefix_end(b"a\xff"), prefix_end(b"\xff")
     (b'ac', b'b', b'\x00')
@@ -27,7 +29,7 @@ def prefix_end(prefix: bytes) -> bytes:
 
 
 class _Block(Generic[T]):
-    """A run of neighbouring ranges; ``entries`` is sorted, ``end_max`` is the largest end in it."""
+    """A block of consecutive ranges. ``entries`` is sorted, and ``end_max`` is the largest end key in it."""
 
     __slots__ = ("end_max", "entries")
 
@@ -40,8 +42,8 @@ class IntervalList(Generic[T]):
     """A map from distinct, non-empty ranges [start, end) to values.
 
     Invariants
-        - Blocks are not empty, hold at most `BLOCK_MAX` ranges and follow each other in order.
-        - ``_starts[i]`` is the first start of block i.
+        - The blocks are in sorted order, and each contains at least one and at most `BLOCK_MAX` ranges.
+        - ``_starts[i]`` is the start key of the first range in block i.
     """
 
     __slots__ = ("_blocks", "_starts")
@@ -54,7 +56,7 @@ class IntervalList(Generic[T]):
         return sum(len(block.entries) for block in self._blocks)
 
     def add(self, start: bytes, end: bytes, value: T) -> None:
-        """Add [start, end), which must not be there yet."""
+        """Add the range [start, end), which must not already be present."""
         assert start < end
         if not self._blocks:
             self._blocks.append(_Block([(start, end, value)]))
@@ -69,7 +71,7 @@ class IntervalList(Generic[T]):
             self._split(at)
 
     def remove(self, start: bytes, end: bytes) -> None:
-        """Remove [start, end), which must be there."""
+        """Remove the range [start, end), which must be present."""
         at = self._block_for(start, end)
         entries = self._blocks[at].entries
         position = bisect_right(entries, (start, end), key=_order) - 1
@@ -100,9 +102,9 @@ class IntervalList(Generic[T]):
             assert block.end_max == max(end for _, end, _ in block.entries)
 
     def _block_for(self, start: bytes, end: bytes) -> int:
-        """Return the position of the block in which [start, end) belongs."""
+        """Return the index of the block in which [start, end) belongs."""
         at = max(0, bisect_right(self._starts, start) - 1)
-        # Several blocks may have the same start, so compare the ends too.
+        # Several blocks can have the same start key, so compare the end keys as well.
         while at > 0 and _order(self._blocks[at].entries[0]) > (start, end):
             at -= 1
         return at

@@ -1,12 +1,13 @@
-"""Sends a revision that is too large for one turn, such as the deletion of a million keys, in slices.
+"""Sends very large revisions, such as the deletion of a million keys, over multiple event loop iterations.
 
-The revision is read from the store in parts. Its `Outline` remembers the least and the greatest key of each part, so
-that a watcher reads only the parts that may concern it. A `Transfer` takes one watcher through the revision:
+A large revision is read from the store in parts. Its `Outline` records the smallest and largest key in each part, so
+that a watcher reads only the parts that may overlap its range. A `Transfer` sends the revision to a single watcher, in
+one of two modes:
 
     collecting   a watcher that did not ask for fragments gets one response, if that is not too large
     fragments    otherwise, marked fragments; nothing else is sent on the stream until the last one
 
-So a revision stays atomic for its watcher, and takes no more memory than two responses.
+The watcher always sees the revision as atomic, and sending it uses at most two responses' worth of memory.
 """
 
 from __future__ import annotations
@@ -22,34 +23,34 @@ from zetcd.core.watch.watcher import FROM_KEY, KeyRange, Variant, Watcher
 if TYPE_CHECKING:
     from zetcd.core.watch.hub import Hub
 
-#: Number of events that one turn reads or encodes.
+#: Number of events to read or encode per event loop iteration.
 _TURN_EVENTS: Final = 8_192
-#: Encoding this many bytes counts as one extra event towards `_TURN_EVENTS`.
+#: Encoding this many bytes counts as one extra event toward `_TURN_EVENTS`.
 _BYTES_PER_EVENT: Final = 1_024
 #: Maximum number of transfers that may be building an unfragmented response at the same time.
 _COLLECTING_MAX: Final = 2
 #: Maximum number of revisions whose `Outline` is cached.
 _OUTLINES_MAX: Final = 4
-#: Memory limit for the events that are cached for other watchers of the same revision.
+#: Memory limit for the events that are cached for reuse by other watchers reading the same revision.
 _SHARED_BYTES_MAX: Final = 32 * 1024 * 1024
-#: Memory overhead of an event, in addition to its key and value.
+#: Memory overhead per event, excluding the key and value.
 _OBJECT_BYTES: Final = 400
 
 
 class Outline:
-    """An index of the parts of one revision that have been read so far."""
+    """An index of the parts of a large revision that have been read so far."""
 
     def __init__(self, revision: Revision) -> None:
         self.revision = revision
-        #: First sub-revision, least and greatest key of each part that was read.
+        #: The first sub-revision, smallest key and largest key of each part read so far.
         self.parts: list[tuple[int, bytes, bytes]] = []
-        #: First sub-revision of the next part; None if there is none.
+        #: The first sub-revision of the next unread part, or None if all parts have been read.
         self.following: int | None = 0
-        #: The combinations of range and options for which this revision does not fit into one response.
+        #: The (key range, watch options) pairs for which this revision does not fit in a single response.
         self.too_large: set[tuple[KeyRange, Variant]] = set()
 
     def next_part(self, key_range: KeyRange, number: int) -> int | None:
-        """Return the first part from ``number`` on that may have keys in the range, or None if there is none."""
+        """Return the first part at or after ``number`` that may contain keys in the range, or None."""
         key, end = key_range
         for position in range(number, len(self.parts)):
             _, least, greatest = self.parts[position]
@@ -59,17 +60,17 @@ class Outline:
 
 
 class Transfer:
-    """The progress of sending one revision to one watcher."""
+    """Tracks the delivery of a large revision to a single watcher."""
 
     def __init__(self, watcher: Watcher, outline: Outline) -> None:
         self.watcher = watcher
         self.outline = outline
         self.is_fragmented = watcher.variant.is_fragmented
-        #: The number of the part that contains the next event.
+        #: The index of the part that contains the next event.
         self.part = 0
-        #: The position of the next event within that part.
+        #: The offset of the next event within the current part.
         self.offset = 0
-        #: Events that are encoded but not yet sent.
+        #: Events that have been encoded but not yet sent.
         self.events: list[bytes] = []
         self.size = 0
 
@@ -81,22 +82,22 @@ class Transfer:
 
 
 class LargeRevisions:
-    """Sends large revisions to the watchers of one hub.
+    """Sends large revisions to a hub's watchers.
 
     Each stream has at most one transfer at a time, and the watcher stays unsynced until the transfer ends.
     """
 
     def __init__(self) -> None:
-        #: The transfers, in the order of their turns.
+        #: The active transfers, in round-robin order.
         self.transfers: dict[Transfer, None] = {}
         self._outlines: dict[Revision, Outline] = {}
         self._collecting: dict[Transfer, None] = {}
-        #: The most recently read parts with their cached encodings, and the memory that they use.
+        #: A cache of recently read parts and their encodings, along with the cache's size in bytes.
         self._shared: dict[tuple[Revision, int], list[PreparedEvent]] = {}
         self._shared_bytes = 0
 
     def begin(self, watcher: Watcher) -> None:
-        """Start sending a watcher its next revision, unless its stream already has a transfer."""
+        """Start sending a watcher its next revision, unless a transfer is already in progress on its stream."""
         revision = watcher.next_revision
         outline = self._outlines.get(revision)
         if outline is None:
@@ -110,7 +111,7 @@ class LargeRevisions:
             self.transfers[transfer] = None
 
     def end(self, hub: Hub, transfer: Transfer) -> None:
-        """End a transfer, whether or not it has finished, so that its stream can send other responses again."""
+        """Remove a transfer, whether or not it is complete, so that its stream can send other responses again."""
         stream = transfer.watcher.stream
         stream.transfer, stream.is_mid_revision = None, False
         hub.woken[stream] = None
@@ -120,11 +121,11 @@ class LargeRevisions:
             self._shared, self._shared_bytes = {}, 0
 
     def can_advance(self) -> bool:
-        """Return whether `advance` has something to do."""
+        """Return whether any transfer can make progress."""
         return any(self._can_step(each) for each in self.transfers)
 
     def advance(self, hub: Hub) -> None:
-        """Advance the transfers in round-robin order, up to the work limit of one turn."""
+        """Advance the transfers in round-robin order, up to the work limit for one event loop iteration."""
         work = 0
         for transfer in list(self.transfers):
             if work >= _TURN_EVENTS:
@@ -145,7 +146,7 @@ class LargeRevisions:
         return stream.has_credit()
 
     def _step(self, hub: Hub, transfer: Transfer) -> int:
-        """Process at most one part; return the amount of work done."""
+        """Process at most one part of the revision, and return the amount of work done."""
         watcher, outline = transfer.watcher, transfer.outline
         if outline.revision < hub.history.compact_revision:
             cancel_compacted(hub, watcher, hub.history.compact_revision)
@@ -156,8 +157,9 @@ class LargeRevisions:
         if not transfer.is_fragmented:
             self._collecting[transfer] = None
             is_too_large = (watcher.key_range, watcher.variant) in outline.too_large
-            # Start over if fragments are needed, or if other responses have used up the credit. A client that does not
-            # read must not occupy one of the few collecting slots.
+            # Start over if the response has to be fragmented, or if other responses have used up the credit. Only a few
+            # transfers can collect events at a time, so a client that has stopped reading must not tie up one of those
+            # slots.
             if is_too_large or not watcher.stream.has_client_credit:
                 del self._collecting[transfer]
                 transfer.restart(is_fragmented=is_too_large)
@@ -171,14 +173,14 @@ class LargeRevisions:
         return len(events) + self._encode(hub, transfer, events) // _BYTES_PER_EVENT
 
     def _read(self, history: PastRevisions, outline: Outline, number: int) -> list[PreparedEvent]:
-        """Return the events of a part. The first read also adds the part to the outline."""
+        """Return the events in a part, adding the part to the outline the first time it is read."""
         revision = outline.revision
         is_new = number == len(outline.parts)
         shared = None if is_new else self._shared.get((revision, number))
         if shared is not None:
             return shared
         first = outline.following if is_new else outline.parts[number][0]
-        assert first is not None, "a part after the last one"
+        assert first is not None, "cannot read past the last part of the revision"
         events, following = history.part(revision, first)
         if is_new:
             keys = [event.kv.key for event in events] or [b""]
@@ -191,7 +193,7 @@ class LargeRevisions:
         return prepared
 
     def _encode(self, hub: Hub, transfer: Transfer, events: list[PreparedEvent]) -> int:
-        """Encode the events of a part that match the watcher, until the response is full. Return their size."""
+        """Encode the events that match the watcher until the response is full, and return their size in bytes."""
         watcher, options = transfer.watcher, hub.options
         variant, key_range = watcher.variant, watcher.key_range
         size_max = options.response_bytes_max
@@ -220,7 +222,7 @@ class LargeRevisions:
         return total
 
     def _overflow(self, hub: Hub, transfer: Transfer) -> None:
-        """Handle a full response by sending it as a fragment, or by restarting the transfer with fragments."""
+        """Send a full response as a fragment, or restart the transfer in fragmented mode."""
         watcher = transfer.watcher
         if transfer.is_fragmented:
             _send(hub, transfer, is_last=False)

@@ -1,7 +1,8 @@
-"""The interface through which the hub reads past revisions. The actor implements it with LMDB.
+"""The interface that the hub uses to read past revisions. The watch actor implements it on top of LMDB.
 
-All reads of one turn see one snapshot, which is at least as new as every message the turn received, because the apply
-actor commits before it sends events. The watch actor releases the snapshot at the end of the turn.
+All reads within an event loop iteration use the same snapshot. Because the apply actor commits before it sends events,
+the snapshot is at least as recent as every message received in that iteration. The watch actor releases the snapshot at
+the end of the iteration.
 """
 
 from __future__ import annotations
@@ -15,33 +16,34 @@ from zetcd.messages.node import RevisionEvents
 
 
 class PastRevisions(Protocol):
-    """The revisions of the store that have not been compacted."""
+    """Provides read access to the store's uncompacted revisions."""
 
     @property
     def current_revision(self) -> Revision:
-        """Newest revision of the store."""
+        """The store's latest revision."""
         ...
 
     @property
     def compact_revision(self) -> Revision:
-        """The revision of the last compaction, or 0 if there was none. History is complete from there on."""
+        """The latest compaction revision, or 0 if there is none. The history is complete from this revision onward."""
         ...
 
     def events(self, from_revision: Revision, to_revision: Revision) -> Iterator[RevisionEvents]:
-        """Yield every revision of [from_revision, to_revision] with all its events, ascending.
+        """Yield each revision in [from_revision, to_revision] with all of its events, in ascending order.
 
-        The iterator is lazy, because the hub stops reading when it has enough bytes. ``from_revision`` is not
-        compacted. A revision that is too large to be read at once is yielded without events, and is the last one.
+        The iterator is lazy because the hub stops once it has read enough data. ``from_revision`` must not have been
+        compacted. If a revision is too large to read at once, it is yielded with no events and the iteration ends.
         """
         ...
 
     def part(self, revision: Revision, first: int) -> tuple[list[Event], int | None]:
-        """Return some events of a revision from the sub-revision ``first`` on, and where the next ones begin.
+        """Return a slice of a revision's events starting at sub-revision ``first``, and the start of the next slice.
 
-        The next position is None at the end. The same arguments always give the same part.
+        The start of the next slice is None at the end of the revision. Calls with the same arguments always return the
+        same slice.
         """
         ...
 
     def get_at(self, key: bytes, revision: Revision) -> KeyValue | None:
-        """Return ``key`` as it was at ``revision`` (not compacted), or None if it did not exist."""
+        """Return ``key`` as of ``revision``, or None if it did not exist. The revision must not be compacted."""
         ...

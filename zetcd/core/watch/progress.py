@@ -1,7 +1,8 @@
-"""Progress notifications: periodic ones per watcher, and those a client asks for.
+"""Sends progress notifications, both periodically for each watcher and on request from a client.
 
-Both kinds share an ordered queue with events, and are sent only after all events up to their revision. So a
-notification is never followed by an event at or below its revision (etcd issues 15220 and 20221).
+Progress notifications go through the same ordered queue as events, and are sent only after all events up to their
+revision. This guarantees that a notification is never followed by an event at or below its revision (etcd issues 15220
+and 20221).
 """
 
 from __future__ import annotations
@@ -16,30 +17,32 @@ from zetcd.messages.watch import WatchResponse
 if TYPE_CHECKING:
     from zetcd.core.watch.hub import Hub
 
-#: Maximum number of timers that one turn serves.
+#: Maximum number of timers processed per event loop iteration.
 TIMERS_PER_TURN_MAX: Final = 1000
-#: The random fraction added to the interval, so that watchers created together are not notified together.
+#: Maximum jitter, as a fraction of the interval. It prevents watchers that were created together from all being
+#: notified at once.
 JITTER: Final = 0.1
-#: Minimum interval in seconds. As in etcd, shorter intervals are raised to it.
+#: The minimum interval, in seconds. As in etcd, shorter intervals are clamped to this value.
 INTERVAL_MIN: Final = 0.1
-#: Watch id of a notification that concerns a whole stream.
+#: The watch id used in notifications that apply to an entire stream.
 WHOLE_STREAM: Final = -1
 
 
 def set_timer(hub: Hub, watcher: Watcher, now: float) -> None:
-    """Plan the watcher's next notification."""
+    """Schedule the watcher's next progress notification."""
     interval = max(hub.options.progress_interval, INTERVAL_MIN)
     due = now + interval * (1 + JITTER * hub.rng.random())
     hub.timer_serial += 1
     heappush(hub.progress_timers, (due, hub.timer_serial, watcher))
-    # Purge the timers of removed watchers, which would otherwise pile up under repeated creates and cancels.
+    # Purge the timers of removed watchers. Otherwise they would pile up when watchers are repeatedly created and
+    # canceled.
     if len(hub.progress_timers) > 2 * hub.progress_watchers_count + TIMERS_PER_TURN_MAX:
         hub.progress_timers = [timer for timer in hub.progress_timers if timer[2].is_in_stream]
         heapify(hub.progress_timers)
 
 
 def notify(hub: Hub, now: float) -> None:
-    """Send the notifications that are due or were asked for."""
+    """Send the progress notifications that are due or have been requested."""
     for _ in range(TIMERS_PER_TURN_MAX):
         if not hub.progress_timers or hub.progress_timers[0][0] > now:
             break
@@ -50,16 +53,16 @@ def notify(hub: Hub, now: float) -> None:
     requests, hub.progress_requests = hub.progress_requests, {}
     for stream in requests:
         if hub.revision < stream.revision:
-            # The stream has already seen a later revision than the hub's. Wait for the next batches.
+            # The stream has already reported a revision that the hub has not reached, so wait for more batches.
             hub.progress_requests[stream] = None
-        # Any other request that cannot be answered now is dropped, and the client asks again.
+        # Drop progress requests that cannot be served right now for any other reason. The client will retry.
         elif stream.can_send_events() and stream.is_complete_at(hub.revision):
             response = WatchResponse(hub.header(hub.revision), 0, WHOLE_STREAM)
             stream.answer(response, hub.options.delivery_bytes_max)
 
 
 def _tick(hub: Hub, watcher: Watcher) -> None:
-    """Notify one watcher, unless it has received events since the last tick."""
+    """Send a progress notification to a watcher, unless it has received events since the last tick."""
     had_events, watcher.had_events = watcher.had_events, False
     if had_events or watcher.state is not WatcherState.SYNCED:
         return

@@ -1,6 +1,7 @@
 """Handles client requests on watch streams: create, cancel, credit, progress and close.
 
-Error texts and edge cases match etcd. A refusal is always a response on the stream, never a session error.
+Error messages and edge cases match etcd. A rejection is always reported in a response on the stream, never as a session
+error.
 """
 
 from __future__ import annotations
@@ -25,16 +26,19 @@ from zetcd.messages.watch import (
 if TYPE_CHECKING:
     from zetcd.core.watch.hub import Hub
 
-#: The watch id in responses about a watcher that never existed, or about a whole stream.
+#: The watch id used in responses that refer to a watcher that was never created, or to the entire stream.
 NO_WATCHER: Final = -1
-#: Watch ids above this value were chosen by the client, and not assigned by the server.
+#: Watch ids above this value must have been chosen by the client rather than assigned by the server.
 _WATCH_ID_COUNTED_MAX: Final = 1 << 32
-#: Maximum number of watchers of closed streams that one turn removes.
+#: Maximum number of watchers removed from closed streams per event loop iteration.
 REMOVALS_PER_TURN_MAX: Final = 1_024
 
 
 def handle_forward(hub: Hub, gateway: Gateway, message: WatchForward, now: float) -> None:
-    """Handle a client's request. Only a create opens a stream; other requests on an unknown stream are ignored."""
+    """Handle a client request.
+
+    Only a create request can open a stream. Any other request for an unknown stream is ignored.
+    """
     request = message.request
     session = gateway.sessions.get(message.session_id)
     stream = None if session is None else session.streams.get(request.stream_id)
@@ -60,20 +64,22 @@ def handle_forward(hub: Hub, gateway: Gateway, message: WatchForward, now: float
 
 
 def handle_register(hub: Hub, gateway: Gateway, message: WatchRegister, now: float) -> None:
-    """Resume a stream that an earlier watch process served, without sending a response."""
+    """Resume a stream after the watch actor has restarted, without sending a response to the client."""
     stream = _open(hub, gateway, message.session_id, message.stream_id)
-    assert not stream.watchers, "a stream is registered once, before anything is said on it"
+    assert not stream.watchers, (
+        "a stream must be registered only once, before it receives any requests"
+    )
     stream.next_sequence = message.next_sequence
     stream.credit_messages, stream.credit_bytes = message.credit_messages, message.credit_bytes
     for resume in message.watchers:
-        # Avoid reusing any known id, so that a late cancel does not hit a new watcher.
+        # Avoid reusing a known id, so that a delayed cancel request cannot affect a new watcher.
         if resume.watch_id <= _WATCH_ID_COUNTED_MAX:
             stream.next_watch_id = max(stream.next_watch_id, resume.watch_id + 1)
         _add(hub, Watcher(stream, resume.watch_id, resume.create, resume.next_revision), now)
 
 
 def close_session(hub: Hub, gateway: Gateway, session_id: int) -> None:
-    """Forget a client and all its streams."""
+    """Remove a client's session and close all of its streams."""
     session = gateway.sessions.get(session_id)
     if session is None:
         return
@@ -84,7 +90,7 @@ def close_session(hub: Hub, gateway: Gateway, session_id: int) -> None:
 
 
 def close_stream(hub: Hub, stream: Stream) -> None:
-    """Forget a stream; nothing more is sent on it. `remove_closed` removes its watchers."""
+    """Close a stream so that nothing more is sent on it. Its watchers are removed later by `remove_closed`."""
     if stream.transfer is not None:
         hub.large.end(hub, stream.transfer)
     _silence(hub, stream)
@@ -96,12 +102,12 @@ def close_stream(hub: Hub, stream: Stream) -> None:
 
 
 def remove_closed(hub: Hub) -> None:
-    """Remove up to `REMOVALS_PER_TURN_MAX` watchers of closed streams."""
+    """Remove up to `REMOVALS_PER_TURN_MAX` watchers from closed streams."""
     for _ in range(REMOVALS_PER_TURN_MAX):
         if not hub.closed:
             return
         watchers = hub.closed[-1].watchers
-        # Take the last watcher, because a dictionary finds its first entry slowly after many deletions.
+        # Take the last watcher, because finding the first entry in a dict becomes slow after many deletions.
         watch_id, watcher = watchers.popitem()
         watchers[watch_id] = watcher
         hub.remove(watcher)
@@ -110,7 +116,10 @@ def remove_closed(hub: Hub) -> None:
 
 
 def cancel_compacted(hub: Hub, watcher: Watcher, compact_revision: Revision) -> None:
-    """Cancel a watcher whose next revision was compacted, and tell the client. Events are never skipped silently."""
+    """Cancel a watcher whose next revision has been compacted.
+
+    The client is notified, so events are never skipped silently.
+    """
     hub.remove(watcher)
     response = WatchResponse(
         hub.header(0), 0, watcher.watch_id, canceled=True, compact_revision=compact_revision
@@ -143,14 +152,14 @@ def _create(hub: Hub, stream: Stream, request: WatchCreateRequest, now: float) -
     _answer(hub, stream, WatchResponse(header, 0, watch_id, created=True))
     if stream.is_closed:
         return
-    # By default, start after the store's revision, which may be ahead of the batches seen so far. A client whose put
-    # was acknowledged must not see that put on a watch that it creates afterwards.
+    # By default, start after the store's revision, which may be ahead of the batches received so far. Once a put has
+    # been acknowledged, it must not appear on a watch that the client creates afterward.
     first = request.start_revision or current_revision + 1
     _add(hub, Watcher(stream, watch_id, request, first), now)
 
 
 def _refusal(stream: Stream, request: WatchCreateRequest) -> str:
-    """Return etcd's error text if a create request must be refused, and otherwise ""."""
+    """Validate a create request, and return etcd's error message if it is invalid, or "" otherwise."""
     if request.start_revision < 0:
         return Compacted.text
     if watched_range(request.key, request.range_end).is_empty:
@@ -195,7 +204,10 @@ def _answer(hub: Hub, stream: Stream, response: WatchResponse) -> None:
 
 
 def _give_up(hub: Hub, stream: Stream) -> None:
-    """Close a stream whose client keeps sending requests without reading. The last response gives the reason."""
+    """Close a stream whose client keeps sending requests without reading the responses.
+
+    A final response tells the client why the stream was closed.
+    """
     for watcher in list(stream.watchers.values()):
         hub.remove(watcher)
     _silence(hub, stream)

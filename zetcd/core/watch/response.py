@@ -1,12 +1,12 @@
-"""Encodes events into responses, once for all watchers that want the same form.
+"""Encodes events into responses, sharing the encoding among watchers that have the same options.
 
-A `WatchResponse` is a MessagePack array whose last element is the array of events. Only ``sequence`` and ``watch_id``
-differ between watchers with the same range and options, so a body is joined from four parts:
+A `WatchResponse` is encoded as a MessagePack array whose last element is the array of events. For watchers with the
+same range and options, only ``sequence`` and ``watch_id`` differ, so each body is built by concatenating four parts:
 
     [head: array of 10, tag, header] [sequence] [watch_id] [tail: flags, reason, events]
 
-Joining the parts costs about 0.2 µs plus a copy, whereas encoding the struct costs that much per event. The tests check
-that the result decodes to the same struct.
+Concatenating the parts takes about 0.2 µs plus one copy, whereas encoding the struct takes that long for every event.
+The tests verify that the result decodes to the same struct.
 """
 
 from __future__ import annotations
@@ -33,20 +33,22 @@ assert _FIELDS[3:] == (
     "events",
 )
 _TAG: Final = WatchResponse.__struct_config__.tag
-#: The MessagePack header of an array with the tag and nine fields.
+#: The MessagePack array header for a response, which consists of the tag and nine fields.
 _ARRAY: Final = bytes((0x90 | (1 + len(_FIELDS)),)) + encode(_TAG)
-#: The default values of ``created``, ``canceled``, the compact revision and the reason. ``fragment`` follows.
+#: The encoded defaults for ``created``, ``canceled``, the compact revision and the cancel reason. These fields precede
+#: ``fragment``.
 _FLAGS: Final = encode(False) + encode(False) + encode(0) + encode("")
 _LAST: Final = _FLAGS + encode(False)
 _FRAGMENT: Final = _FLAGS + encode(True)
-#: Maximum size of a body without its events: head, two integers, tail and array header.
+#: Maximum size of a response body excluding its events. This covers the head, two integers, the tail and the array
+#: header.
 _OVERHEAD_BYTES: Final = 64
-#: Approximate size of an encoded event without its key and value.
+#: Approximate size of an encoded event, excluding its key and value.
 EVENT_OVERHEAD_BYTES: Final = 48
 
 
 def array_header(length: int) -> bytes:
-    """Return the MessagePack header of an array."""
+    """Return the MessagePack header for an array of the given length."""
     if length < 16:
         return bytes((0x90 | length,))
     if length < 1 << 16:
@@ -55,12 +57,12 @@ def array_header(length: int) -> bytes:
 
 
 def event_bytes(event: Event) -> int:
-    """Return about how many bytes an event takes, without encoding it."""
+    """Estimate an event's size in bytes without encoding it."""
     return len(event.kv.key) + len(event.kv.value) + EVENT_OVERHEAD_BYTES
 
 
 class PreparedEvent:
-    """One event of a batch, with its encodings, which are created on demand and shared."""
+    """An event from a batch, along with its encodings, which are computed lazily and shared among watchers."""
 
     __slots__ = ("_plain", "_with_prev", "event", "revision")
 
@@ -76,13 +78,13 @@ class PreparedEvent:
         return len(self._plain or b"") + len(self._with_prev or b"")
 
     def is_wanted(self, variant: Variant) -> bool:
-        """Return whether the event passes the variant's filters."""
+        """Return whether the event passes the filters in ``variant``."""
         if self.event.type is EventType.PUT:
             return variant.is_put_wanted
         return variant.is_delete_wanted
 
     def encoded(self, variant: Variant, history: PastRevisions) -> bytes:
-        """Return the event encoded for a variant."""
+        """Return the event, encoded according to the watch options in ``variant``."""
         if variant.prev_kv:
             if self._with_prev is None:
                 self._with_prev = self._encode_with_prev(history)
@@ -105,25 +107,27 @@ class PreparedEvent:
 
 
 class Chunk:
-    """A response that lacks only its sequence and watch id. It has several bodies if it is fragmented.
+    """An encoded response that is complete except for its sequence number and watch id.
 
-    Invariant: all events of one revision are in one chunk.
+    A fragmented response has multiple bodies.
+
+    Invariant: all events from the same revision are in the same chunk.
     """
 
     __slots__ = ("head", "revision", "size", "tails")
 
     def __init__(self, head: bytes, tails: tuple[bytes, ...], revision: Revision) -> None:
-        """Store the parts that watchers share. ``revision`` is the revision in the response header."""
+        """Create a chunk from its shared parts. ``revision`` is the revision reported in the response header."""
         self.head = head
         self.tails = tails
         #: After receiving this chunk, the watcher has all events up to this revision.
         self.revision = revision
-        #: Approximate size of the bodies.
+        #: Approximate total size of the response bodies, in bytes.
         self.size = sum(len(tail) for tail in tails) + len(tails) * _OVERHEAD_BYTES
 
 
 def single_chunk(header: ResponseHeader, encoded: list[bytes], *, is_last: bool) -> Chunk:
-    """Return a chunk with one body, which is marked as a fragment unless ``is_last`` is set."""
+    """Return a chunk with a single body, marking it as a fragment unless ``is_last`` is set."""
     tail = b"".join([_LAST if is_last else _FRAGMENT, array_header(len(encoded)), *encoded])
     return Chunk(_ARRAY + encode(header), (tail,), header.revision)
 
@@ -131,8 +135,9 @@ def single_chunk(header: ResponseHeader, encoded: list[bytes], *, is_last: bool)
 class Composer:
     """Builds the response chunks for one batch of events, once for each combination of watch options.
 
-    A composer is used for one batch only. The header of the last chunk has ``complete_revision``. The composer stops
-    after ``room_bytes``, which bounds the work of a turn however many ranges are watched.
+    Each composer handles a single batch. The header of the last chunk reports ``complete_revision``. The composer stops
+    after encoding ``room_bytes`` bytes, so the work per event loop iteration is bounded no matter how many ranges are
+    watched.
     """
 
     def __init__(
@@ -151,13 +156,13 @@ class Composer:
         self._chunk_bytes_max = chunk_bytes_max
         self._fragment_bytes = fragment_bytes
         self._room_bytes = room_bytes
-        #: Whether nothing has been composed yet.
+        #: True until the first event has been encoded.
         self.is_unused = True
-        #: The first revision that did not fit in the last call of `chunks`, or 0 if all did.
+        #: The first revision that did not fit during the latest call to `chunks`, or 0 if everything fit.
         self.stopped_at: Revision = 0
 
     def chunks(self, events: Sequence[PreparedEvent], variant: Variant) -> tuple[Chunk, ...]:
-        """Return the chunks of ``events`` for ``variant``; none if its filters drop every event."""
+        """Encode ``events`` into chunks for ``variant``. The result is empty if every event is filtered out."""
         chunks: list[Chunk] = []
         encoded: list[bytes] = []
         size, revision, complete = 0, 0, self._complete_revision
@@ -193,7 +198,7 @@ class Composer:
         return Chunk(head, tuple(tails), revision)
 
     def _fragments(self, encoded: list[bytes]) -> list[list[bytes]]:
-        """Split events into fragments whose bodies respect the limit, unless a single event exceeds it."""
+        """Split events into fragments that fit the size limit. An oversized event gets a fragment of its own."""
         room = self._fragment_bytes - _OVERHEAD_BYTES
         parts: list[list[bytes]] = [[]]
         size = 0

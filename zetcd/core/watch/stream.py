@@ -1,7 +1,7 @@
-"""One watch stream, with its watchers, its credit and the order of its responses.
+"""Manages a watch stream's watchers, flow-control credit and response ordering.
 
-A stream must never decide which events a watcher gets. Every response passes through `Stream.send` or
-`Stream.answer`, which number it, and none is ever withdrawn.
+A stream must never decide which events a watcher receives. Every response goes through `Stream.send` or
+`Stream.answer`, where it is assigned a sequence number, and is never retracted afterward.
 """
 
 from __future__ import annotations
@@ -22,7 +22,7 @@ if TYPE_CHECKING:
 
 
 class Delivery(NamedTuple):
-    """The response bodies for one session of one gateway, in order."""
+    """An ordered group of response bodies to deliver to one session on a gateway."""
 
     gateway: int
     session_id: int
@@ -35,22 +35,22 @@ class Gateway:
     __slots__ = ("dirty", "number", "paces_fragments", "room_bytes", "sessions", "waiting")
 
     def __init__(self, number: int) -> None:
-        """Start without sessions. The actor sets the gateway's room in every turn."""
+        """Initialize with no sessions. The watch actor sets ``room_bytes`` in every event loop iteration."""
         self.number = number
-        #: Bytes that may still be produced for the gateway in this turn; it can be 0 or negative.
+        #: The gateway's remaining output budget for this event loop iteration, in bytes. It can be zero or negative.
         self.room_bytes = 1
-        #: Whether the gateway grants credit for each fragment. Native clients grant it only for whole revisions, so
-        #: their credit may go negative within a revision.
+        #: Whether the gateway grants credit after each fragment. Native clients grant credit only after a complete
+        #: revision, so their credit can go negative partway through one.
         self.paces_fragments = False
         self.sessions: dict[int, Session] = {}
-        #: Streams that are waiting for this gateway to have room.
+        #: Streams that are blocked because this gateway is full.
         self.waiting: dict[Stream, None] = {}
-        #: Sessions with responses to deliver at the end of this turn.
+        #: Sessions that have responses to deliver at the end of this event loop iteration.
         self.dirty: list[Session] = []
 
 
 class Session:
-    """One client, and its outgoing responses in this turn."""
+    """A client session, including the responses queued for it in the current event loop iteration."""
 
     __slots__ = ("_open_bytes", "_outbox", "gateway", "session_id", "streams")
 
@@ -58,12 +58,12 @@ class Session:
         self.gateway = gateway
         self.session_id = session_id
         self.streams: dict[int, Stream] = {}
-        #: This turn's deliveries. New bodies are appended to the last one.
+        #: The deliveries built in this event loop iteration. New response bodies are appended to the last delivery.
         self._outbox: list[list[tuple[int, bytes]]] = []
         self._open_bytes = 0
 
     def put(self, stream_id: int, bodies: list[bytes], delivery_bytes_max: int) -> int:
-        """Queue bodies that must be sent in the same delivery, and return their total size."""
+        """Queue response bodies that must be delivered together, and return their total size."""
         if not self._outbox:
             self.gateway.dirty.append(self)
         if not self._outbox or self._open_bytes >= delivery_bytes_max:
@@ -77,21 +77,22 @@ class Session:
         return size
 
     def take(self) -> list[Delivery]:
-        """Return and clear this turn's deliveries."""
+        """Remove and return the queued deliveries."""
         number, session_id = self.gateway.number, self.session_id
         outbox, self._outbox, self._open_bytes = self._outbox, [], 0
         return [Delivery(number, session_id, tuple(bodies)) for bodies in outbox]
 
 
 class Stream:
-    """One watch stream.
+    """The state of a single watch stream.
 
     Invariants
-        - Responses are numbered from 1 without a gap, in the order in which they are sent.
-        - Responses to requests go first, so a watcher's events never precede its ``created`` response.
-        - Events are sent only while both credits and the gateway's room are positive. One response
-          (with its fragments) may take them below zero, so that one larger than any credit passes.
-        - A watcher is in ``unsynced`` or ``victims`` exactly if its state says so.
+        - Responses are numbered consecutively from 1, in the order in which they are sent.
+        - Responses to requests take priority over events, so a watcher's events never precede its ``created`` response.
+        - Events are sent only while the message credit, the byte credit and the gateway's output budget are all
+          positive. A single response (including its fragments) may overdraw them, so that a response larger than the
+          maximum credit can still be sent.
+        - A watcher is in ``unsynced`` or ``victims`` if and only if it is in the corresponding state.
     """
 
     __slots__ = (
@@ -112,66 +113,74 @@ class Stream:
     )
 
     def __init__(self, session: Session, stream_id: int, credit: tuple[int, int]) -> None:
-        """Open a stream with an initial credit of messages and bytes."""
+        """Open a stream with the given initial (messages, bytes) credit."""
         self.session = session
         self.stream_id = stream_id
         self.next_sequence = 1
-        #: The highest revision that the hub or the gateway has reported to the client. No response has a lower one.
+        #: The highest revision that the hub or the gateway has reported to the client. Later responses never report a
+        #: lower revision.
         self.revision: Revision = 0
         self.credit_messages, self.credit_bytes = credit
-        #: Whether the hub has closed the stream because the client was not reading. Further requests are ignored.
+        #: Whether the hub has closed the stream because the client stopped reading responses. If so, further requests
+        #: are ignored.
         self.is_closed = False
-        #: The next id to try for a watcher that did not choose one.
+        #: The next watch id to try when the client does not specify one.
         self.next_watch_id: WatchID = 0
         self.watchers: dict[WatchID, Watcher] = {}
         self.unsynced: dict[Watcher, None] = {}
         self.victims: dict[Watcher, None] = {}
-        #: Responses to client requests, queued until there is credit. They have no sequence numbers yet.
+        #: Responses to client requests that are queued until the stream has credit. They have not been assigned
+        #: sequence numbers yet.
         self.answers: deque[WatchResponse] = deque()
-        #: The large revision that is being sent to one watcher. The stream's other watchers wait until it is done.
+        #: The large revision currently being sent to a watcher, if any. Other watchers on the stream are blocked until
+        #: the transfer completes.
         self.transfer: Transfer | None = None
-        #: Whether ``transfer`` has sent some fragments but not the last. No other response may be sent meanwhile.
+        #: Whether ``transfer`` is partway through a fragmented response. If so, all other responses must wait until the
+        #: last fragment has been sent.
         self.is_mid_revision = False
 
     @property
     def has_client_credit(self) -> bool:
-        """Whether the client has credit left, regardless of the gateway's room."""
+        """Whether the client has credit left, regardless of whether the gateway is full."""
         return self.credit_messages > 0 and self.credit_bytes > 0
 
     def has_credit(self) -> bool:
-        """Return whether a response may be sent. If only the gateway is full, add the stream to its wait list."""
+        """Return whether a response can be sent now.
+
+        If the stream has credit but the gateway is full, the stream is added to the gateway's wait list.
+        """
         return self.credit_messages > 0 and self.credit_bytes > 0 and self.has_room()
 
     def has_room(self) -> bool:
-        """Return whether the gateway has room. If not, add the stream to the gateway's wait list."""
+        """Return whether the gateway can accept more output. If not, add the stream to the gateway's wait list."""
         if self.session.gateway.room_bytes > 0:
             return True
         self.session.gateway.waiting[self] = None
         return False
 
     def can_send_events(self) -> bool:
-        """Return whether a response with events may be sent now."""
+        """Return whether events can be sent on this stream now."""
         return not self.answers and self.transfer is None and self.has_credit()
 
     def grant(self, messages: int, size: int, messages_max: int, bytes_max: int) -> None:
-        """Add credit, up to the given limits. A negative grant counts as 0."""
+        """Add credit, capped at the given maximums. Negative amounts are treated as 0."""
         self.credit_messages = min(self.credit_messages + max(0, messages), messages_max)
         self.credit_bytes = min(self.credit_bytes + max(0, size), bytes_max)
 
     def answer(self, response: WatchResponse, delivery_bytes_max: int) -> None:
-        """Send the answer to a request, after those already waiting."""
+        """Send the response to a client request, after any responses that are already queued."""
         self.revision = max(self.revision, response.header.revision)
         self.answers.append(response)
         self.flush_answers(delivery_bytes_max)
 
     def flush_answers(self, delivery_bytes_max: int) -> None:
-        """Send as many waiting answers as the credit and the gateway's room allow."""
+        """Send as many queued responses as the stream's credit and the gateway's output budget allow."""
         while self.answers and not self.is_mid_revision and self.has_credit():
             response = msgspec.structs.replace(self.answers.popleft(), sequence=self.next_sequence)
             self._put([encode(response)], delivery_bytes_max)
 
     def send(self, watch_id: WatchID, chunk: Chunk, delivery_bytes_max: int) -> None:
-        """Send one response with events. The caller must have checked `can_send_events`."""
+        """Send a response that contains events. The caller must check `can_send_events` first."""
         if chunk.revision > self.revision:  # noqa: PLR1730 - `max` costs more, for every event
             self.revision = chunk.revision
         encoded_id = encode(watch_id)
@@ -183,7 +192,7 @@ class Stream:
         self._put(bodies, delivery_bytes_max)
 
     def free_watch_id(self) -> WatchID:
-        """Return an unused watch id. As in etcd, ids count up from 0 and skip those in use."""
+        """Return an unused watch id. As in etcd, ids are assigned sequentially from 0, skipping any that are in use."""
         while self.next_watch_id in self.watchers:
             self.next_watch_id += 1
         self.next_watch_id += 1
@@ -206,8 +215,8 @@ class Stream:
 def is_complete_at(watcher: Watcher, revision: Revision) -> bool:
     """Return whether a progress notification at ``revision`` would be correct for a synced watcher.
 
-    It would be wrong for a watcher that starts at a future revision, because a client that resumed from the
-    notification would get events that it never asked for (etcd issue 20221). It would also be wrong for a watcher that
-    has already read later revisions from the store.
+    A notification would be incorrect for a watcher that starts at a future revision, because a client that resumed from
+    it would receive events that it never requested (etcd issue 20221). A notification would also be incorrect for a
+    watcher that has already read later revisions from the store.
     """
     return watcher.start_revision <= revision and watcher.next_revision <= revision + 1

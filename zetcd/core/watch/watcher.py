@@ -1,6 +1,6 @@
-"""The state of one watcher, and the conversion of a watch request to a key range.
+"""Defines the per-watcher state and converts watch requests to key ranges.
 
-A watcher must not know who receives its events, or how they are encoded.
+A watcher must remain independent of how its events are encoded and where they are delivered.
 """
 
 from __future__ import annotations
@@ -21,14 +21,14 @@ FROM_KEY = b"\0"
 
 
 class KeyRange(NamedTuple):
-    r"""The watched keys. An empty ``end`` selects one key, and b"\0" selects all keys from ``key`` on."""
+    r"""A watched key range. An empty ``end`` selects a single key, and b"\0" selects all keys from ``key`` onward."""
 
     key: bytes
     end: bytes
 
     @property
     def is_empty(self) -> bool:
-        """Whether the range cannot contain any key."""
+        """Whether the range is empty, meaning that no key can match it."""
         return self.end not in {b"", FROM_KEY} and self.key >= self.end
 
     def contains(self, key: bytes) -> bool:
@@ -39,9 +39,10 @@ class KeyRange(NamedTuple):
 
 
 def watched_range(key: bytes, range_end: bytes) -> KeyRange:
-    """Return the key range of a create request. Permission checks must use this function too.
+    """Return the key range selected by a create request. Permission checks must also use this function.
 
-    An empty key is the smallest key. Without a range end, it selects the whole keyspace.
+    An empty key is treated as the smallest possible key. If the range end is also empty, the entire keyspace is
+    selected.
     """
     if not key:
         return KeyRange(b"\0", range_end or FROM_KEY)
@@ -49,12 +50,12 @@ def watched_range(key: bytes, range_end: bytes) -> KeyRange:
 
 
 class Variant(NamedTuple):
-    """The options that affect how events are encoded. Watchers with the same variant share the bytes."""
+    """The watch options that affect event encoding. Watchers with the same variant share the encoded events."""
 
     is_put_wanted: bool
     is_delete_wanted: bool
     prev_kv: bool
-    #: Whether a large response is cut into fragments.
+    #: Whether large responses are split into fragments.
     is_fragmented: bool
 
 
@@ -62,7 +63,7 @@ _VARIANTS: Final = {Variant(*flags): Variant(*flags) for flags in product((False
 
 
 def variant_of(request: WatchCreateRequest) -> Variant:
-    """Return the variant that a create request asks for; all watchers of one variant share the object."""
+    """Return the shared `Variant` instance that matches the options in a create request."""
     variant = Variant(
         is_put_wanted=WatchFilter.NOPUT not in request.filters,
         is_delete_wanted=WatchFilter.NODELETE not in request.filters,
@@ -73,26 +74,26 @@ def variant_of(request: WatchCreateRequest) -> Variant:
 
 
 class WatcherState(IntEnum):
-    """Which of the hub's groups a watcher is in."""
+    """The group that a watcher currently belongs to in the hub."""
 
-    #: The watcher has everything up to the hub's revision, and gets new batches from memory.
+    #: The watcher has received all events up to the hub's revision, and is sent new batches directly from memory.
     SYNCED = 0
-    #: The watcher keeps only a position, and will catch up from the store.
+    #: The watcher has no buffered events, and will catch up from its position by reading the store.
     UNSYNCED = 1
-    #: The watcher keeps a position and one batch that could not be sent.
+    #: The watcher is blocked, and retains its position and one batch that could not be sent.
     VICTIM = 2
 
 
 class Watcher:
-    """One watcher of one stream. The hub alone changes it.
+    """A single watcher on a stream. Only the hub modifies its state.
 
     Invariants
-        - SYNCED: it has been given every event up to the hub's revision, and wants those from
-          ``next_revision`` on.
-        - UNSYNCED: it has been given every event before ``next_revision``, which is at most the
-          hub's revision.
-        - VICTIM: it has been given every event before ``pending_revision``, and ``pending`` holds
-          those before ``next_revision``. In the other states ``pending`` is empty.
+        - SYNCED: the watcher has been sent every event up to the hub's revision, and expects events from
+          ``next_revision`` onward.
+        - UNSYNCED: the watcher has been sent every event before ``next_revision``, which is no higher than the hub's
+          revision.
+        - VICTIM: the watcher has been sent every event before ``pending_revision``, and ``pending`` contains the
+          remaining events before ``next_revision``. ``pending`` is empty in all other states.
     """
 
     __slots__ = (
@@ -118,28 +119,28 @@ class Watcher:
         request: WatchCreateRequest,
         next_revision: Revision,
     ) -> None:
-        """Make a watcher that wants events from ``next_revision`` on."""
+        """Create a watcher that receives events from ``next_revision`` onward."""
         self.stream = stream
         self.watch_id = watch_id
         self.key_range = watched_range(request.key, request.range_end)
         self.variant = variant_of(request)
-        #: The requested start revision, or 0 for the first revision after the watcher's creation.
+        #: The requested start revision, or 0 to start at the first revision after the watcher is created.
         self.start_revision: Revision = request.start_revision
-        #: The first revision that the watcher still needs.
+        #: The next revision to send to the watcher.
         self.next_revision: Revision = next_revision
         self.state = WatcherState.UNSYNCED
         self.progress_notify = request.progress_notify
-        #: Whether a response with events was sent since the last progress tick.
+        #: Whether the watcher has been sent any events since the last progress tick.
         self.had_events = False
         #: Chunks that could not be sent, in order.
         self.pending: tuple[Chunk, ...] = ()
         self.pending_bytes = 0
         #: The revision at which to resume if ``pending`` is dropped.
         self.pending_revision: Revision = 0
-        #: When the watcher became a victim, in seconds.
+        #: The time at which the watcher was blocked and became a victim, in seconds.
         self.pending_since = 0.0
 
     @property
     def is_in_stream(self) -> bool:
-        """Whether the watcher still exists. Timers and lists may still refer to a removed one."""
+        """Whether the watcher still belongs to its stream. Timers and lists can hold references to removed watchers."""
         return self.stream.watchers.get(self.watch_id) is self

@@ -1,14 +1,14 @@
-"""A set of watchers, indexed to find those that watch a given key.
+"""Indexes a set of watchers so that the ones matching a given key can be found quickly.
 
-Watchers of the same range share a `Span`, so that a batch is matched and encoded once per range and
-not once per watcher. Spans are found by
+Watchers on the same range share a `Span`, so each batch is matched and encoded once per range rather than once per
+watcher. Each kind of range has its own index:
 
     one key        a dictionary
     a prefix       a dictionary per length of prefix: one lookup for each length in use
     from a key     a sorted list: all that start at or before the key
     other ranges   an `IntervalList`
 
-Ranges that do not match cost nothing, except for one comparison per 128 ranges in the `IntervalList`.
+Non-matching ranges add no lookup cost, apart from one comparison per 128 ranges in the `IntervalList`.
 """
 
 from __future__ import annotations
@@ -21,35 +21,36 @@ from typing import Final
 from zetcd.core.watch.interval import IntervalList, prefix_end
 from zetcd.core.watch.watcher import FROM_KEY, KeyRange, Watcher
 
-#: Longer prefixes go to the interval list, so that an event costs at most this many lookups.
+#: Prefixes longer than this are stored in the interval list, so matching an event takes at most this many prefix
+#: lookups.
 PREFIX_BYTES_MAX: Final = 128
 
 
 class Span:
-    """The watchers of one range; never empty while it is in a group."""
+    """The watchers that share a key range. A span is never empty while it belongs to a group."""
 
     __slots__ = ("_watchers",)
 
     def __init__(self, first: Watcher) -> None:
-        #: A single watcher is stored without a dictionary. Most ranges have only one, so this saves a third of the
-        #: memory.
+        #: A lone watcher is stored directly instead of in a dict. Most ranges have only one watcher, so this reduces
+        #: memory use by a third.
         self._watchers: Watcher | dict[Watcher, None] = first
 
     @property
     def watchers(self) -> Collection[Watcher]:
-        """The watchers, in order of arrival."""
+        """The watchers, in the order in which they were added."""
         watchers = self._watchers
         return watchers if isinstance(watchers, dict) else (watchers,)
 
     def add(self, watcher: Watcher) -> None:
-        """Add a watcher that is not in the span."""
+        """Add a watcher, which must not already be in the span."""
         assert watcher not in self.watchers
         if not isinstance(self._watchers, dict):
             self._watchers = {self._watchers: None}
         self._watchers[watcher] = None
 
     def remove(self, watcher: Watcher) -> bool:
-        """Remove a watcher that is in the span; return whether another is left."""
+        """Remove a watcher from the span, and return whether any watchers remain. The watcher must be present."""
         assert watcher in self.watchers
         if not isinstance(self._watchers, dict):
             return False
@@ -72,15 +73,15 @@ class WatcherGroup:
 
     def __init__(self) -> None:
         self._count = 0
-        #: The spans that watch a single key.
+        #: The spans for single-key watches.
         self._keys: dict[bytes, Span] = {}
-        #: The spans that watch a range. Each is also in one of the indexes below.
+        #: The spans for range watches. Each is also stored in one of the lookup indexes below.
         self._ranges: dict[KeyRange, Span] = {}
-        #: Spans by prefix length, then by prefix; no inner dictionary is empty.
+        #: Prefix spans, keyed by prefix length and then by prefix. The inner dictionaries are never empty.
         self._prefixes: dict[int, dict[bytes, Span]] = {}
-        #: Keys of ``_prefixes``, ascending.
+        #: The keys of ``_prefixes``, in ascending order.
         self._prefix_lengths: list[int] = []
-        #: Ranges without an end, by start.
+        #: Ranges with no upper bound, sorted by start key.
         self._from_keys: tuple[list[bytes], list[Span]] = ([], [])
         self._intervals: IntervalList[Span] = IntervalList()
 
@@ -96,7 +97,7 @@ class WatcherGroup:
         return span is not None and watcher in span.watchers
 
     def add(self, watcher: Watcher) -> None:
-        """Add a watcher that is not in the group."""
+        """Add a watcher, which must not already be in the group."""
         span = self._span_of(watcher.key_range)
         if span is None:
             self._index(watcher.key_range, Span(watcher))
@@ -105,7 +106,7 @@ class WatcherGroup:
         self._count += 1
 
     def remove(self, watcher: Watcher) -> None:
-        """Remove a watcher that is in the group."""
+        """Remove a watcher, which must be in the group."""
         key_range = watcher.key_range
         span = self._ranges[key_range] if key_range.end else self._keys[key_range.key]
         if not span.remove(watcher):
@@ -116,7 +117,7 @@ class WatcherGroup:
         return self._ranges.get(key_range) if key_range.end else self._keys.get(key_range.key)
 
     def matching(self, key: bytes) -> list[Span]:
-        """Return each span that contains ``key`` once, in an order that depends only on the ranges."""
+        """Return the spans that contain ``key``, without duplicates. Their order depends only on the ranges."""
         found: list[Span] = []
         exact = self._keys.get(key)
         if exact is not None:

@@ -1,1 +1,1 @@
-"""Records what clients do."""
+"""Records client activity in the audit log."""

@@ -1,8 +1,8 @@
-"""Decides which requests of one gateway get a line in the audit log, and makes the lines.
+"""Decides which of a gateway's requests to audit, and builds their audit log lines.
 
-Another process writes the lines, because the disk may be slow. Requests never wait for that process: `backlog`
-drops lines when it is full. With ``audit.required``, only lines about refusals are dropped, and a full backlog
-causes requests to be refused.
+A separate process writes the audit lines, because the disk may be slow. Requests never wait for that process; instead,
+`backlog` drops lines when it is full. If ``audit.required`` is set, only the lines for rejected requests can be
+dropped, and new requests are rejected while the backlog is full.
 """
 
 from __future__ import annotations
@@ -30,16 +30,14 @@ from zetcd.messages.node import AuditLines
 from zetcd.messages.standby import SwitchResponse
 from zetcd.messages.watch import WatchCreateRequest
 
-#: The minimum interval between lines that report the number of omitted refusals.
+#: The minimum interval between summary lines that report how many rejected requests were not logged.
 _OMITTED_SECONDS: Final = 10.0
-#: Error codes after which a proposed request may still have been executed.
+#: Error codes indicating that a proposed request may or may not have been executed.
 _UNKNOWN_OUTCOMES: Final = (Code.CANCELED, Code.DEADLINE_EXCEEDED, Code.UNAVAILABLE, Code.UNKNOWN)
-#: Requests that are served even when a required audit log cannot be written. Leases must not expire because of the
-#: log, and administrators need the status.
+#: Requests that are served even if the audit log is required and cannot be written. An audit log failure must not cause
+#: leases to expire or prevent administrators from checking the status.
 _NEVER_REFUSED: Final = frozenset({LeaseKeepAliveRequest, StatusRequest, HealthRequest})
-_BLOCKED: Final = (
-    "audit.required is set, and audit.file cannot be written, or cannot be written fast enough"
-)
+_BLOCKED: Final = "audit.required is set, but writes to audit.file are failing or are too slow"
 
 _WRITES: Final = kinds_with(Audited.WRITE)
 _decode_response: Final = UnionDecoder(UnaryResponse | SwitchResponse).decode
@@ -48,7 +46,7 @@ _encode: Final = msgspec.json.Encoder().encode
 
 
 class Audit:
-    """Produces the audit lines of one gateway."""
+    """Generates the audit log lines for a gateway."""
 
     def __init__(
         self,
@@ -59,42 +57,43 @@ class Audit:
         wall_seconds: Callable[[], float],
         backlog: Backlog | None = None,
     ) -> None:
-        """Start without lines.
+        """Set up auditing for a gateway.
 
         Args:
             member: the member's name.
-            read_share: the fraction of successful reads that is logged.
-            random: returns a number from 0 to 1, exclusive.
-            wall_seconds: returns Unix time.
-            backlog: receives the lines. The default has no rate limit.
+            read_share: the fraction of successful reads to log.
+            random: returns a random number in the range [0, 1).
+            wall_seconds: returns the current Unix time.
+            backlog: the queue that receives the lines. The default queue has no rate limit.
         """
         self._member = member
         self._read_share = read_share
         self._random = random
         self._wall_seconds = wall_seconds
-        #: Returns a request's protocol and client address, which are empty if unknown.
+        #: Returns a request's protocol and client address, or empty strings if they are unknown.
         self.origin_of: Callable[[int, Credentials], tuple[str, str]] = no_origin
-        #: Returns the user of a token. It is used for requests that end before they are admitted.
+        #: Returns the user that a token belongs to. This is used for requests that finish before they have been
+        #: authorized.
         self.user_of: Callable[[str], str] = no_user
         self.backlog = backlog or Backlog()
-        #: The number of omitted refusals that have been reported so far.
+        #: How many of the unlogged rejections have already been reported in a summary line.
         self._omitted_count = 0
-        #: The earliest time at which omitted refusals are reported again.
+        #: The earliest time at which the next summary of unlogged rejections may be written.
         self._omitted_at = 0.0
 
     # --- requests ---------------------------------------------------------------------------------
 
     def admit(self, request: Message) -> None:
-        """Refuse a request that must be audited. This is called while the backlog is blocked.
+        """Reject the request if it would have to be audited. This is called while the backlog is blocked.
 
         Raises:
-            CannotAudit: the request must be audited.
+            CannotAudit: the request requires an audit line, which cannot be written at the moment.
         """
         if type(request) not in _NEVER_REFUSED and (self._read_share >= 1 or not is_read(request)):
             raise CannotAudit(_BLOCKED)
 
     def answered(self, pending: Pending, response: Message) -> None:
-        """Note a request that has succeeded."""
+        """Record a successful request."""
         if self._is_wanted(pending):
             self._note(pending, response)
 
@@ -108,28 +107,28 @@ class Audit:
         return not is_read(pending.request) or self._random() < self._read_share
 
     def failed(self, pending: Pending, error: ZetcdError) -> None:
-        """Note a request that was refused, or has failed."""
+        """Record a request that was rejected or failed."""
         self._note(pending, None, error.code, error.text)
 
     def failed_encoded(self, pending: Pending, body: bytes | msgspec.Raw) -> None:
-        """Record a refused request, given its encoded `ErrorBody`."""
+        """Record a rejected request, given its encoded `ErrorBody`."""
         error = _decode_error(body)
         self._note(pending, None, Code(error.code), error.text)
 
     def cancelled(self, pending: Pending) -> None:
-        """Record a request that its client has abandoned. If it is a write, it may still be executed."""
+        """Record a request that the client abandoned. An abandoned write may still be executed."""
         if self._is_wanted(pending):
             self._note(pending, None, Code.CANCELED, "the client did not wait for the result")
 
     def call_refused(
         self, asked: tuple[int, Credentials, Message], method: str, error: ZetcdError
     ) -> None:
-        """Record a multi-step call that was refused before its first step.
+        """Record a multi-step call that was rejected before its first step.
 
         Args:
-            asked: the id of the call, its caller, and the request that represents it.
-            method: its gRPC path.
-            error: why it was refused.
+            asked: the call id, the caller's credentials, and the request that represents the call.
+            method: the call's gRPC method path.
+            error: the reason why the call was rejected.
         """
         call, credentials, request = asked
         if self.backlog.reserve(LineClass.REFUSAL):
@@ -143,12 +142,12 @@ class Audit:
         then: CallerCallback,
         verdict: Caller | ZetcdError,
     ) -> None:
-        """Log whether a watch was allowed or refused, and pass that verdict to ``then``.
+        """Log whether a watch was allowed or denied, and pass the result on to ``then``.
 
         Args:
-            asked: the id of the call, its caller, and the request.
-            then: takes the verdict.
-            verdict: the result of `Guard.ask`; a refusal replaces it if the watch cannot be recorded.
+            asked: the call id, the caller's credentials, and the request.
+            then: the callback that receives the result.
+            verdict: the result of `Guard.ask`. It is replaced with an error if the watch cannot be audited.
         """
         call, credentials, request = asked
         if type(request) is WatchCreateRequest:
@@ -209,7 +208,7 @@ class Audit:
         self.backlog.add(kind, _encode(line))
 
     def take(self, now: float, *, is_last: bool = False) -> AuditLines | None:
-        """Return the next batch if one is due, or all remaining lines if ``is_last`` is set."""
+        """Return the next batch of audit lines if one is due, or all remaining lines if ``is_last`` is set."""
         count = self.backlog.omitted_count - self._omitted_count
         if count and (is_last or now >= self._omitted_at):
             self._omitted_count, self._omitted_at = (

@@ -1,7 +1,8 @@
-"""Holds the audit lines of one gateway until the audit actor has written them, one batch at a time.
+"""Buffers a gateway's audit lines and sends them to the audit actor one batch at a time.
 
-Each class of lines has its own buffer space, so a flood of refusals or reads cannot displace a line about a change.
-Refusals are also rate-limited. Otherwise anyone who can connect could rotate all earlier lines out of the log.
+Each class of audit line has its own buffer space, so a flood of rejected requests or reads cannot crowd out the lines
+that record changes. Lines for rejected requests are also rate-limited, because otherwise anyone who can connect could
+force all earlier lines to be rotated out of the log.
 """
 
 from __future__ import annotations
@@ -12,29 +13,29 @@ from typing import Final
 from zetcd.common.token_bucket import TokenBucket
 from zetcd.messages.node import AuditLines
 
-#: The size limit of the queued lines of one class.
+#: Maximum total size of the queued lines in each class.
 WAITING_BYTES_MAX: Final = 4 * 1024 * 1024
-#: The burst size for refusals, expressed in seconds at the allowed rate.
+#: The burst allowance for logging rejected requests, expressed in seconds at the allowed rate.
 BURST_SECONDS: Final = 256
-#: A batch that is unconfirmed for this long counts as not written.
+#: A batch is considered unwritten if the audit actor has not confirmed it within this time.
 STALLED_SECONDS: Final = 5.0
-#: A batch is sent when it reaches this size.
+#: A batch of audit lines is flushed when it reaches this size.
 _BATCH_BYTES: Final = 256 * 1024
-#: A batch is sent when it reaches this age.
+#: A batch of audit lines is flushed after this many seconds.
 _BATCH_SECONDS: Final = 0.2
 _RETRY_SECONDS: Final = 0.5
 
 
 class LineClass(IntEnum):
-    """A class of audit lines that share buffer space."""
+    """A category of audit lines. Lines in the same category share buffer space."""
 
-    #: Changes of users, roles, limits, members and alarms.
+    #: Changes to users, roles, limits, members and alarms.
     ADMIN_CHANGE = 0
-    #: Other changes, and writes whose outcome is unknown.
+    #: Non-administrative changes, and writes whose outcome is unknown.
     CHANGE = 1
     #: Successful logins, watches and reads.
     ACCESS = 2
-    #: Refused logins and administrative requests.
+    #: Rejected logins and rejected administrative requests.
     VITAL_REFUSAL = 3
     REFUSAL = 4
 
@@ -46,11 +47,12 @@ class Backlog:
     """The queue of audit lines that have not been written yet."""
 
     def __init__(self, *, refusal_bytes_per_second: int = 0, is_required: bool = False) -> None:
-        """Start empty.
+        """Create an empty backlog.
 
         Args:
-            refusal_bytes_per_second: the rate limit of each class of refusals, or 0 for no limit.
-            is_required: drop nothing but refusals. The caller admits no request while `is_blocked`.
+            refusal_bytes_per_second: the logging rate limit for each class of rejected requests, or 0 for no limit.
+            is_required: if true, only the lines for rejected requests may be dropped. The caller must not accept
+                requests while `is_blocked` is set.
         """
         self._rate = refusal_bytes_per_second
         self._is_required = is_required
@@ -59,26 +61,27 @@ class Backlog:
         self._credit = [TokenBucket(self._rate, self._rate * BURST_SECONDS) for _ in LineClass]
         self._now = 0.0
         self._due_at = 0.0
-        #: The batch that was sent and is not yet confirmed.
+        #: The batch that has been sent but not yet confirmed.
         self._sent: AuditLines | None = None
         self._sent_at = 0.0
         self._retry_at = float("inf")
         self._has_failed = False
-        #: Whether to send even an empty batch, to test that the file is writable before a request depends on it.
+        #: Whether to send the next batch even if it is empty, to verify that the file is writable before any request
+        #: depends on it.
         self._must_probe = is_required
-        #: Whether the audit log is required but cannot be written now.
+        #: Whether the audit log is required but currently cannot be written.
         self.is_blocked = False
         #: The number of lines dropped because the buffer was full.
         self.lost_count = 0
-        #: The number of refusals omitted because they exceeded the rate limit.
+        #: The number of rejected requests that were not logged because of the rate limit.
         self.omitted_count = 0
 
     def probe(self) -> None:
-        """If the audit log is required, send the next batch even if it is empty, to test that the file is writable."""
+        """If auditing is required, verify that the file is writable by sending the next batch even if it is empty."""
         self._must_probe = self._is_required
 
     def reserve(self, kind: LineClass) -> bool:
-        """Return whether a line may be added. A rejected line is counted as lost or omitted."""
+        """Return whether a line may be added. If not, count the line as lost or omitted."""
         is_refusal = kind in _REFUSALS
         if is_refusal and self._rate and self._credit[kind].tokens <= 0:
             self.omitted_count += 1
@@ -89,7 +92,7 @@ class Backlog:
         return True
 
     def add(self, kind: LineClass, line: bytes) -> None:
-        """Add a line for which `reserve` has returned True."""
+        """Add a line to the backlog. The caller must first have called `reserve` successfully."""
         self._lines.append(line)
         self._bytes[kind] += len(line) + 1
         if kind in _REFUSALS:
@@ -98,7 +101,7 @@ class Backlog:
             self.is_blocked = True
 
     def take(self, now: float, *, is_last: bool = False) -> AuditLines | None:
-        """Return the next batch if one is due, or all remaining lines if ``is_last`` is set."""
+        """Return the next batch of audit lines if one is due, or all remaining lines if ``is_last`` is set."""
         self._pass_time(now)
         if self._sent is not None and not is_last:
             if now < self._retry_at:
@@ -131,7 +134,7 @@ class Backlog:
             self.is_blocked = self._has_failed or is_stalled or is_full
 
     def written(self, *, has_failed: bool = False) -> None:
-        """Handle the audit actor's reply to a batch. Required lines that were not written are sent again."""
+        """Handle the audit actor's response to a batch. If auditing is required, a failed batch is retried."""
         self._has_failed = has_failed and self._is_required
         if self._has_failed:
             self._retry_at = self._now + _RETRY_SECONDS
@@ -140,6 +143,6 @@ class Backlog:
         self._pass_time(self._now)
 
     def unwritten(self) -> AuditLines | None:
-        """Return the unconfirmed batch, so that it can be sent to a new audit actor."""
+        """Return the unconfirmed batch, so that it can be resent after the audit actor restarts."""
         self._retry_at = float("inf")
         return self._sent

@@ -1,6 +1,7 @@
-"""Describes a request for the audit log: the keys, users or members that it names, and its outcome.
+"""Describes a request for the audit log, including its outcome and the keys, users or members involved.
 
-Only the fields named here and in `zetcd.api.calls` are logged, which excludes values, passwords, hashes and tokens.
+Only the fields listed here and in `zetcd.api.calls` are logged, so values, passwords, hashes and tokens never appear in
+the log.
 
     >>> from zetcd.messages.kv import PutRequest
     >>> described(PutRequest(b"a", b"secret", lease=26))
@@ -32,7 +33,7 @@ from zetcd.messages.watch import WatchCreateRequest
 
 #: Keys and names are truncated to this length.
 FIELD_BYTES_MAX: Final = 1024
-#: The maximum number of items shown for a list of URLs, or for a transaction that changed nothing.
+#: The maximum number of items logged for a URL list, or for a transaction that made no changes.
 ITEMS_MAX: Final = 8
 
 _RANGE: Final = ("key", "range_end")
@@ -67,24 +68,27 @@ _VITAL: Final = kinds_with(Audited.VITAL)
 
 
 def is_read(request: Message) -> bool:
-    """Whether a request is a read or a keep-alive, of which only a sample is logged."""
+    """Return whether a request is a read or a keep-alive. Only a sample of these requests is logged."""
     if type(request) is TxnRequest:
         return is_read_only(request)
     if type(request) is AlarmRequest:
         return request.action is AlarmAction.GET
     if type(request) is SnapshotReadRequest:
-        # A snapshot is read in many parts, and only the first part is always logged.
+        # A snapshot is read in many parts. The first part is always logged, and the rest are sampled like other reads.
         return request.offset > 0
     return type(request) in _READS
 
 
 def is_vital(request: Message) -> bool:
-    """Whether a request is a log-in, or changes users, roles, limits, members or alarms."""
+    """Return whether a request is a login or a change to users, roles, limits, members or alarms."""
     return type(request) in _VITAL
 
 
 def text_of(content: bytes) -> str:
-    r"""Escape bytes unambiguously: non-text becomes ``\xNN``, a backslash is doubled, and truncation is ``\...``."""
+    r"""Convert bytes to unambiguous, printable text.
+
+    Non-printable bytes are escaped as ``\xNN``, backslashes are doubled, and truncation is marked with ``\...``.
+    """
     if len(content) > FIELD_BYTES_MAX:
         return f"{text_of(content[:FIELD_BYTES_MAX])}\\...({len(content)} bytes)"
     text = content.replace(b"\\", b"\\\\").decode("utf-8", "backslashreplace")
@@ -100,9 +104,11 @@ def _escaped(character: str) -> str:
 def described(
     request: Message, response: Message | None = None, *, is_brief: bool = False
 ) -> dict[str, object]:
-    """Return the audit fields of a request. A transaction with a response lists the executed operations.
+    """Return the audit log fields for a request.
 
-    With ``is_brief``, only the first operations of a transaction are shown.
+    If a transaction's response is given, only the operations that were executed are listed.
+
+    If ``is_brief`` is set, only the first few operations of a transaction are included.
     """
     if isinstance(request, LimitSetRequest):
         request = LimitSetRequest(request.limit)
@@ -163,7 +169,7 @@ def _operations(request: TxnRequest, response: Message | None) -> Iterator[Messa
 
 
 def has_written(request: Message, response: Message) -> bool:
-    """Return whether a request changed any key, and so created the revision in its response."""
+    """Return whether a request modified any keys, and therefore created the revision in its response."""
     if type(request) is TxnRequest and type(response) is TxnResponse:
         return any(has_written(*each) for each in _executed(request, response))
     if type(response) is DeleteRangeResponse:

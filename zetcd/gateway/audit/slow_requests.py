@@ -1,7 +1,8 @@
-"""Detects slow requests, which the actor then logs with etcd's wording.
+"""Detects slow requests so that the gateway actor can log them with the same wording as etcd.
 
-Each response costs one subtraction and one comparison. Slow requests are kept until the actor collects them. Under
-overload every request is slow, so only a limited number are kept per second, and the rest are only counted.
+The check costs one subtraction and one comparison per response. Slow requests are buffered until the actor collects
+them. Because every request is slow during an overload, only a limited number are recorded per second, and the rest are
+just counted.
 """
 
 from __future__ import annotations
@@ -17,7 +18,7 @@ from zetcd.messages.codec import encode
 from zetcd.messages.kv import DeleteRangeRequest, PutRequest, RangeRequest, TxnRequest, TxnResponse
 from zetcd.messages.request_text import request_text
 
-#: The maximum number of slow requests kept per second.
+#: The maximum number of slow requests recorded per second.
 _KEPT_MAX: Final = 20
 _SERVICES: Final[Mapping[str, tuple[str, ...]]] = {
     "KV": ("Range", "Put", "DeleteRange", "Txn", "Compact"),
@@ -46,30 +47,30 @@ class SlowRequest(NamedTuple):
     #: The request id, which is used to look up the client.
     request_id: int
     method: str
-    #: The request without its values. As in etcd, only key-value requests are described.
+    #: A description of the request with its values omitted. As in etcd, only key-value requests are described.
     text: str = ""
     request_count: int = -1
     request_bytes: int = -1
     response_count: int = -1
     response_bytes: int = -1
-    #: Whether the request changes no key, and so never reaches the apply actor.
+    #: Whether the request is read-only, and therefore never reaches the apply actor.
     is_read: bool = False
 
 
 class SlowRequests:
-    """Collects the slow requests of one gateway."""
+    """Collects a gateway's slow requests."""
 
     def __init__(self, seconds_max: float = float("inf")) -> None:
-        """Record requests that take longer than ``seconds_max``."""
+        """Create a collector for requests that take longer than ``seconds_max``."""
         self.seconds_max: Final = seconds_max
         self.kept: list[SlowRequest] = []
-        #: The number of slow requests that were dropped since the last `take`.
+        #: The number of slow requests that went unrecorded since the last call to `take`.
         self.omitted = 0
         self._room = _KEPT_MAX
         self._room_again_at = float("-inf")
 
     def note(self, pending: Pending, now: float, response: Message | None = None) -> None:
-        """Record a request that has just been answered. The response is None if it failed."""
+        """Record a slow request that has just completed. ``response`` is None if the request failed."""
         if now >= self._room_again_at:
             self._room, self._room_again_at = _KEPT_MAX, now + 1.0
         if not self._room:
@@ -79,7 +80,7 @@ class SlowRequests:
         self.kept.append(_described(pending, now - pending.started, response))
 
     def take(self) -> tuple[list[SlowRequest], int]:
-        """Return the slow requests recorded since the last call, and the number that were dropped."""
+        """Return the slow requests recorded since the last call, and the number that went unrecorded."""
         taken, self.kept = self.kept, []
         omitted, self.omitted = self.omitted, 0
         return taken, omitted
@@ -110,7 +111,7 @@ def _described(pending: Pending, seconds: float, response: Message | None) -> Sl
 
 
 def _encoded_bytes(pending: Pending, response: Message | None) -> int:
-    """Return the size of the part of a response that ``parts_bytes`` has not already counted."""
+    """Return the size of the response, excluding any bytes already counted in ``parts_bytes``."""
     if response is None or (pending.parts_bytes and type(pending.request) is not RangeRequest):
         return 0
     return len(encode(response))

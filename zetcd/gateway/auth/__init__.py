@@ -1,1 +1,1 @@
-"""Decides who makes a request, and whether it may be made."""
+"""Authenticates and authorizes client requests."""

@@ -1,11 +1,11 @@
-"""Identifies and authorizes the caller of each request while authentication is on.
+"""Identifies and authorizes the caller of each request when authentication is enabled.
 
     request ──► `Guard` ──► it may proceed  → the way that its kind takes (`Service`)
                         └─► it is refused   → everything that is committed now gets applied first: this
                                               member may be behind. Then `Guard` authorizes it again (`Gate`)
 
-A gateway may also learn late that authentication is on. It then proposes a write without a user, and the apply
-actor refuses that write. `ask_again` resubmits such a request.
+A gateway may not know yet that authentication has been enabled. In that case, it proposes writes without a user, and
+the apply actor rejects them. `ask_again` resubmits these requests.
 """
 
 from __future__ import annotations
@@ -29,7 +29,7 @@ from zetcd.messages.watch import WatchCreateRequest
 
 
 class Admission:
-    """Admits or refuses the requests of one gateway, as the module docstring describes."""
+    """Admits or rejects a gateway's requests, as described in the module docstring."""
 
     def __init__(  # noqa: PLR0913 - its collaborators
         self,
@@ -42,16 +42,16 @@ class Admission:
         watches: OpenWatches,
         is_connected: IsConnected,
     ) -> None:
-        """Start without a store and a leader.
+        """Set up admission control. No store or leader is known initially.
 
         Args:
             options: the gateway's options.
-            replies: receives refusals.
-            gate: confirms refusals that are not certain yet.
+            replies: used to send the errors for rejected requests.
+            gate: confirms rejections that may be based on stale state.
             submit: resubmits a request.
-            proceed: takes a request whose caller is known.
-            watches: yields the watches that count towards limits.
-            is_connected: returns whether a counted connection is still open.
+            proceed: continues processing a request once its caller has been identified.
+            watches: yields the watches that count toward limits.
+            is_connected: returns whether a tracked connection is still open.
         """
         self._options = options
         self._replies = replies
@@ -73,7 +73,7 @@ class Admission:
             options.audit.user_of = self.identity.user_of
 
     def admit(self, pending: Pending) -> None:
-        """Admit or refuse a request. A refusal may be delayed until it is confirmed."""
+        """Admit or reject a request. A rejection may be delayed until it has been confirmed."""
         then = partial(self._decided, pending)
         self.guard.ask(pending.credentials, pending.request, pending.started, then)
 
@@ -87,7 +87,7 @@ class Admission:
         call: int = 0,
         connection: int = 0,
     ) -> None:
-        """Authorize a watch, and pass its caller or its refusal to ``then`` and to the audit log."""
+        """Authorize a watch, record the result in the audit log, and pass the caller or the error to ``then``."""
         audit = self._options.audit
         if audit is not None:
             then = partial(audit.note_verdict, (call, credentials, request), then)
@@ -116,7 +116,7 @@ class Admission:
         then: CallerCallback,
         verdict: Caller | ZetcdError,
     ) -> None:
-        """Refuse an authorized watch if it exceeds the limit on watches or on connections."""
+        """Reject an authorized watch if it would exceed a watch limit or connection limit."""
         refusal = None
         if isinstance(verdict, Caller):
             refusal = self.limits.refusal_of_watch(verdict.user, asked[0], now, asked[1])
@@ -133,7 +133,7 @@ class Admission:
         then: CallerCallback,
         is_confirmed: bool,
     ) -> None:
-        """Check the watch limits again once this member has caught up, because they may have been raised."""
+        """Recheck the watch limits after this member has caught up, in case they have been raised."""
         (request, connection), now, caller = asked
         if is_confirmed and isinstance(caller, Caller):
             then(self.limits.refusal_of_watch(caller.user, request, now, connection) or caller)
@@ -141,7 +141,7 @@ class Admission:
             then(unconfirmed(refusal))
 
     def ask_again(self, pending: Pending) -> None:
-        """Resubmit a request that the apply actor refused because it had no user.
+        """Resubmit a request that the apply actor rejected because it had no user.
 
         Authentication may have been enabled just before the request was applied.
         """
@@ -150,7 +150,8 @@ class Admission:
 
     def _submit_again(self, pending: Pending) -> None:
         self.guard.reload()
-        # Hashing clears a new user's password, so resubmitting the request would hash an empty one.
+        # A new user's password is cleared from the request after hashing, so resubmitting the request would hash an
+        # empty password.
         request = pending.request
         is_hashed = type(request) is UserAddRequest and request.password_hash
         if is_hashed or not self.identity.is_enabled:
@@ -158,7 +159,7 @@ class Admission:
         self._submit(pending)
 
     def _decided(self, pending: Pending, verdict: Caller | ZetcdError) -> None:
-        """Let a request proceed, or refuse it."""
+        """Continue processing a request or reject it, depending on the authorization result."""
         if not pending.is_open:
             return
         if isinstance(verdict, Caller):

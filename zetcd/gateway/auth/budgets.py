@@ -1,4 +1,4 @@
-"""Determines the cost limit of a request: the member's setting, or the user's limit if that is lower."""
+"""Determines a request's cost limit, which is the lower of the member's setting and the user's limit."""
 
 from __future__ import annotations
 
@@ -13,28 +13,29 @@ _DEFAULTS: Final = GatewayConfig()
 
 
 class Budgets:
-    """The per-request cost limits (keys and response bytes) of one gateway."""
+    """A gateway's per-request limits on the number of keys scanned and the response size."""
 
     def __init__(self, config: GatewayConfig) -> None:
         self._read = Budget(config.request_keys_max, config.response_bytes_max)
         self._write = Budget(config.request_keys_max, config.write_response_bytes_max)
-        # A range is sent in parts and delays no other request, so it has no limit until an administrator sets one.
+        # Range responses are sent in parts and do not delay other requests, so ranges are unlimited unless an
+        # administrator sets a limit.
         self._range = Budget(
             0 if self._read.keys == _DEFAULTS.request_keys_max else self._read.keys,
             0
             if self._read.response_bytes == _DEFAULTS.response_bytes_max
             else self._read.response_bytes,
         )
-        #: Budgets by user name; a user who is not listed has no budget of their own.
+        #: Per-user budgets, keyed by user name. Users without their own budget are not listed.
         self.of_users: dict[str, Budget] = {}
 
     def of_read(self, pending: Pending) -> Budget:
-        """Return the cost limit of a read request."""
+        """Return the cost limit for a read request."""
         budget = self._range if type(pending.request) is RangeRequest else self._read
         return budget if pending.caller is None else self._lowered(budget, pending.caller.user)
 
     def of_write(self, user: str) -> Budget:
-        """Return the cost limit of a write by this user."""
+        """Return the cost limit for a write request from ``user``."""
         return self._lowered(self._write, user)
 
     def _lowered(self, budget: Budget, user: str) -> Budget:

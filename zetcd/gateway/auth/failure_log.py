@@ -1,4 +1,7 @@
-"""Logs wrong passwords and invalid tokens, with user and address, at a limited rate."""
+"""Logs authentication failures (incorrect passwords and invalid tokens) at a limited rate.
+
+The log messages include the user and the client address.
+"""
 
 from __future__ import annotations
 
@@ -12,12 +15,12 @@ from zetcd.telemetry.rate_limited_log import RateLimitedLog
 
 
 def no_origin(_request_id: int, _credentials: Credentials) -> tuple[str, str]:
-    """Return an empty protocol and address, which mean unknown."""
+    """Return empty strings to indicate that the protocol and client address are unknown."""
     return "", ""
 
 
 def no_user(_token: str) -> str:
-    """Return an empty user name, which means unknown."""
+    """Return an empty string to indicate that the user is unknown."""
     return ""
 
 
@@ -26,31 +29,32 @@ def _nobody(_pending: Pending, _error: ZetcdError, _now: float) -> None:
 
 
 class FailureLog:
-    """The failed authentications of one gateway."""
+    """Logs failed authentication attempts on a gateway."""
 
     def __init__(self) -> None:
-        #: Returns a request's protocol and client address, which are empty if unknown.
+        #: Returns a request's protocol and client address, or empty strings if they are unknown.
         self.origin_of: Callable[[int, Credentials], tuple[str, str]] = no_origin
-        #: Returns the user of a token, if the token was ever valid at this gateway.
+        #: Returns the user that a token belongs to, provided that this gateway has accepted the token before.
         self.user_of: Callable[[str], str] = no_user
-        #: A callback that receives the error of every failed request.
+        #: A callback that is invoked with the error whenever a request fails.
         self.listener: Callable[[Pending, ZetcdError, float], None] = _nobody
-        # The logs are separate, so that many tokens expiring together do not hide wrong passwords.
+        # Use separate rate limits, so that a burst of expired tokens does not suppress warnings about incorrect
+        # passwords.
         self._passwords = RateLimitedLog()
         self._tokens = RateLimitedLog()
-        #: The number of requests that were refused because too many others were waiting.
+        #: The number of requests rejected because too many requests were already pending.
         self.overload_count = 0
 
     def host_of(self, pending: Pending) -> str:
-        """Return the address of a request's client, without the port."""
+        """Return the client address for a request, without the port."""
         return self.host_at(pending.request_id, pending.credentials)
 
     def host_at(self, call: int, credentials: Credentials) -> str:
-        """Return the address of a call's client, without the port."""
+        """Return the client address for a call, without the port."""
         return _host(*self.origin_of(call, credentials))
 
     def failed(self, pending: Pending, error: ZetcdError, now: float) -> None:
-        """Log a request's error, if it is a failed authentication."""
+        """Log a failed request if the error is an authentication failure."""
         self.listener(pending, error, now)
         request = pending.request
         self.overload_count += type(error) is RequestTooManyRequests
@@ -65,7 +69,7 @@ class FailureLog:
             self.refused(pending.request_id, pending.credentials, error, now)
 
     def refused(self, call: int, credentials: Credentials, error: ZetcdError, now: float) -> None:
-        """Log a call's error, if its token is invalid. The token itself is never logged."""
+        """Log a call that was rejected because of an invalid token. The token itself is never logged."""
         if type(error) is InvalidAuthToken:
             protocol, address = self.origin_of(call, credentials)
             user = escaped(self.user_of(credentials.token).encode())
@@ -77,5 +81,5 @@ class FailureLog:
 
 
 def _host(protocol: str, address: str) -> str:
-    # ZeroMQ reports no port.
+    # ZeroMQ does not include a port in the address.
     return address if protocol == "native" else address.rpartition(":")[0]

@@ -1,4 +1,4 @@
-"""Authorizes requests at a gateway while authentication is on.
+"""Authorizes requests in the gateway when authentication is enabled.
 
     reads                      authorized in the turn that reads them, by records as new as the keys
     writes                     authorized by apply, at their place in the log; one that this member would refuse
@@ -6,8 +6,8 @@
     keep-alive, time-to-live   authorized by the leader, who knows the keys of a lease
     all else                   authorized here, by what this member has applied
 
-A request without a user is refused here. This member may be behind, so a refusal is final only after it has applied
-everything that was committed when the request arrived.
+The gateway rejects requests that have no user. Because this member may be lagging, a rejection becomes final only after
+the member has applied everything that was committed when the request arrived.
 """
 
 from __future__ import annotations
@@ -28,7 +28,7 @@ from zetcd.gateway.pending import Credentials, begun_nothing
 from zetcd.messages.auth import Caller
 from zetcd.messages.base import Message
 
-#: A callback that receives either the caller of a request or its refusal.
+#: A callback that receives the authorized caller, or the error if the request is rejected.
 CallerCallback = Callable[[Caller | ZetcdError], None]
 
 _AUTHORIZED_WHEN_READ: Final = kinds_with(Authorized.WHEN_READ)
@@ -40,32 +40,35 @@ def _no_keys(_lease: LeaseID) -> Iterable[bytes]:
 
 
 class Guard:
-    """Authorizes the requests of one gateway."""
+    """Authorizes a gateway's requests."""
 
     def __init__(self, identity: Authenticator, gate: Gate) -> None:
         self._identity = identity
         self._gate = gate
         self._backend: Backend | None = None
         self._permissions: Permissions | None = None
-        #: The most recently read auth revision.
+        #: The auth revision most recently read from the store.
         self.revision = 0
-        #: Whether authentication was on at that revision.
+        #: Whether authentication was enabled as of ``revision``.
         self._is_enabled = True
-        #: Whether long-running calls, such as watches, must be reauthorized. The code that does so resets this flag.
+        #: Whether long-running calls, such as watches, need to be reauthorized. The code that reauthorizes them clears
+        #: this flag.
         self.has_changed = False
 
     def set_backend(self, backend: Backend | None) -> None:
-        """Read users and roles from this store from now on."""
+        """Set the store from which users and roles are read."""
         self._backend = backend
         self._permissions = None
         self._identity.set_backend(backend)
         self.reload()
 
     def refresh(self, transaction: ReadTransaction) -> bool:
-        """Reload permissions if they changed. Until the next call, all callers are authorized in ``transaction``.
+        """Reload the permissions if they have changed.
+
+        All authorization checks use ``transaction`` until the next call.
 
         Returns:
-            Whether authentication is on.
+            Whether authentication is enabled.
         """
         records = AuthTables(transaction)
         permissions = self._permissions
@@ -86,7 +89,7 @@ class Guard:
                 self.refresh(transaction)
 
     def follow_keys(self) -> None:
-        """Schedule the reauthorization of long-running calls if a signing key was withdrawn."""
+        """Flag long-running calls for reauthorization if a signing key has been withdrawn."""
         if self._identity.follow_keys():
             self.has_changed = True
 
@@ -97,13 +100,17 @@ class Guard:
         kind = type(request)
         if kind in _AUTHORIZED_WHEN_READ:
             return False
-        # Without a store, no user can be identified here. The apply actor refuses the request if it needs one.
+        # The gateway cannot identify users without a store. If the request requires a user, the apply actor will reject
+        # it.
         return self._backend is not None or kind not in _AUTHORIZED_LATER
 
     def ask(
         self, credentials: Credentials, request: Message, now: float, then: CallerCallback
     ) -> None:
-        """Pass a request's caller or its refusal to ``then``. A refusal may be delayed until it is confirmed."""
+        """Authorize a request, and pass either the caller or an error to ``then``.
+
+        A rejection may be delayed until it has been confirmed.
+        """
         if not self._identity.is_enabled:
             then(ANONYMOUS)
             return
@@ -122,7 +129,7 @@ class Guard:
         then: CallerCallback,
         is_confirmed: bool,
     ) -> None:
-        """Authorize a refused request again, after applying everything that was committed when it arrived."""
+        """Recheck a rejected request after applying everything that was committed when it arrived."""
         credentials, request, now = asked
         verdict: Caller | ZetcdError
         if is_confirmed:
@@ -132,7 +139,7 @@ class Guard:
             except ZetcdError as error:
                 verdict = error
         else:
-            # Status requests need no quorum, so their refusal is final even if it is unconfirmed.
+            # Status requests do not require a quorum, so a rejection is final even if it could not be confirmed.
             verdict = refusal if is_status(request) else unconfirmed(refusal)
         then(verdict)
 
@@ -140,8 +147,8 @@ class Guard:
         """Identify the caller from a request's credentials.
 
         Raises:
-            InvalidAuthToken: the token is invalid, or depends on entries that are not applied here yet.
-            Timeout: there is no store to read.
+            InvalidAuthToken: the token is invalid, or depends on entries that this member has not applied yet.
+            Timeout: the store is not open.
         """
         if self._backend is None:
             raise begun_nothing(Timeout("the store is not open"))
@@ -151,7 +158,7 @@ class Guard:
         return caller
 
     def _admit(self, credentials: Credentials, request: Message, now: float) -> Caller:
-        """Return the caller. Raises if this member's auth state, which may be stale, forbids the request."""
+        """Return the caller, or raise an error if the local (possibly stale) auth state forbids the request."""
         caller = self.caller_of(credentials, now)
         if type(request) not in _AUTHORIZED_LATER:
             self._authorize(caller, request)
@@ -162,7 +169,7 @@ class Guard:
         return caller
 
     def seems_allowed(self, caller: Caller, request: Message) -> bool:
-        """Whether the local state, which may be stale, permits a request. The final decision is made later."""
+        """Return whether the local (possibly stale) state permits a request. The final decision is made later."""
         try:
             self._authorize_from_cache(caller, request)
         except ZetcdError:
@@ -170,7 +177,7 @@ class Guard:
         return True
 
     def _authorize_from_cache(self, caller: Caller, request: Message) -> None:
-        """Authorize as `_authorize` does, but without a transaction if the user is cached."""
+        """Authorize a request like `_authorize`, but avoid opening a transaction if the user is cached."""
         permissions = self._permissions
         if permissions is not None and permissions.knows(caller.user):
             permissions.authorize(caller, request, _no_keys)
@@ -178,7 +185,7 @@ class Guard:
             self._authorize(caller, request)
 
     def _authorize(self, caller: Caller, request: Message) -> None:
-        """Check the caller's permissions against the local state; raises as `Permissions.authorize` does."""
+        """Check the caller's permissions against the local state, propagating errors from `Permissions.authorize`."""
         if self._backend is None:
             raise begun_nothing(Timeout("the store is not open"))
         with self._backend.read() as transaction:
@@ -189,9 +196,9 @@ class Guard:
     def refusal_of(
         self, caller: Caller, credentials: Credentials, request: Message, now: float
     ) -> ZetcdError | None:
-        """Return the error that must end a running watch or recipe according to the local state, or None.
+        """Reauthorize a running watch or recipe against the local state, and return an error if it must stop.
 
-        A caller that began while authentication was off is identified by its credentials.
+        If the call started while authentication was disabled, the caller is now identified from its credentials.
         """
         try:
             if caller is ANONYMOUS:
@@ -199,7 +206,7 @@ class Guard:
             elif self._identity.is_enabled and self._identity.is_withdrawn(
                 credentials.token, caller.user
             ):
-                return InvalidAuthToken("its key was withdrawn")
+                return InvalidAuthToken("the token's signing key was withdrawn")
             self._authorize(caller, request)
         except ZetcdError as refusal:
             return refusal
@@ -208,7 +215,7 @@ class Guard:
     # --- reads --------------------------------------------------------------------------------------
 
     def readable(self, caller: Caller | None) -> list[tuple[bytes, bytes | None]]:
-        """Return the ranges that a caller may read as of the last `refresh`; see `Grants.readable`."""
+        """Return the key ranges that a caller is allowed to read, as of the last `refresh` (see `Grants.readable`)."""
         permissions = self._permissions
         if caller is None or permissions is None or not permissions.is_enabled:
             return [(b"\0", None)]
@@ -217,15 +224,15 @@ class Guard:
     def authorize_read(
         self, caller: Caller, request: Message, transaction: ReadTransaction
     ) -> None:
-        """Refuse a read that the caller has no permission for.
+        """Raise an error if the caller does not have permission to perform a read.
 
         Args:
-            caller: the user who reads.
-            request: the read, which is answered from ``transaction``.
-            transaction: the transaction of the last `refresh`.
+            caller: the user who is performing the read.
+            request: the read request, which will be served from ``transaction``.
+            transaction: the transaction that was most recently passed to `refresh`.
 
         Raises:
-            ZetcdError: as `Permissions.authorize`.
+            ZetcdError: any error raised by `Permissions.authorize`.
         """
         assert self._permissions is not None
         self._permissions.authorize(caller, request, _no_keys)

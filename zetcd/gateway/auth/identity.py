@@ -1,8 +1,7 @@
-"""Identifies the user who makes a request.
+"""Identifies the user behind each request.
 
-The result is a `Caller`. This module does not check permissions. `zetcd.core.auth.Permissions` does that with
-records that are read together with the keys, so it is harmless if a caller was identified from slightly older
-state.
+This module produces a `Caller`, but does not check permissions. `zetcd.core.auth.Permissions` checks them against
+records that are read together with the keys, so identifying a caller from slightly stale state is harmless.
 
     authentication off    → `ANONYMOUS`; tokens are not even looked at, as clients keep sending old ones
     a token               → the user who logged in, or InvalidAuthToken: never the certificate instead
@@ -15,7 +14,8 @@ A gateway uses this module for each request as follows:
     if caller is None:       # this member has not applied the entries that the token depends on
         …                    # confirm a read index, wait until it is applied, ask again; None: InvalidAuthToken
 
-A cached token costs one dictionary lookup. It is verified again when the auth revision changes.
+Checking a cached token costs one dictionary lookup. Cached tokens are verified again whenever the auth revision
+changes.
 """
 
 from __future__ import annotations
@@ -31,14 +31,14 @@ from zetcd.errors import AuthFailed, InvalidAuthToken
 from zetcd.gateway.auth.simple_tokens import SimpleTokens
 from zetcd.messages.auth import AuthState, Caller, User
 
-#: The caller of a request that has no user.
+#: The caller used for requests that have no user.
 ANONYMOUS: Final = Caller()
-#: The number of tokens in each of the two generations of the cache.
+#: The maximum number of tokens in each of the cache's two generations.
 _KNOWN_MAX: Final = 10_000
 
 
 class _Known:
-    """A token that has been verified."""
+    """A cache entry for a verified token."""
 
     __slots__ = ("caller", "renewal_seconds", "revision", "valid_until")
 
@@ -47,48 +47,55 @@ class _Known:
         self.renewal_seconds = proof.renewal_seconds
         #: The auth revision at which the token was verified.
         self.revision = revision
-        #: The expiry, in monotonic seconds.
+        #: The expiration time, in seconds on the monotonic clock.
         self.valid_until = valid_until
 
 
 class Authenticator:
-    """Identifies the callers of one gateway from their tokens or certificates."""
+    """Identifies a gateway's callers from their tokens or certificates."""
 
     def __init__(self, tokens: Tokens | None, wall_seconds: Callable[[], float]) -> None:
-        """Start without a store.
+        """Create an authenticator that has no store yet.
 
         Args:
             tokens: the token provider, or None if password logins are disabled.
-            wall_seconds: Unix time.
+            wall_seconds: returns the current Unix time.
         """
         self._tokens = tokens
         self._wall_seconds = wall_seconds
         self._backend: Backend | None = None
-        #: Whether authentication is enabled. It is assumed to be until the store has been read.
+        #: Whether authentication is enabled. This defaults to True until the store has been read.
         self.is_enabled = True
         self._revision = 0
-        #: Two generations of cached tokens. When the first is full, it replaces the second. A token in the second
-        #: moves back to the first when it is used.
+        #: The token cache has two generations. When the current generation is full, it replaces the previous one. A
+        #: token in the previous generation is promoted to the current one when it is used.
         self._known: dict[str, _Known] = {}
         self._known_before: dict[str, _Known] = {}
         self._withdrawals = 0
-        #: Cached results of `Tokens.signed_user` by token, valid until a signing key is withdrawn.
+        #: Caches the result of `Tokens.signed_user` for each token. The cache is valid until a signing key is
+        #: withdrawn.
         self._signed_users: dict[str, str] = {}
 
     def set_backend(self, backend: Backend | None) -> None:
-        """Set the store in which users are looked up. With None, no user is known."""
+        """Set the store in which users are looked up. If ``backend`` is None, no users can be identified."""
         self._backend = backend
         if backend is not None:
             with backend.read() as transaction:
                 self.refresh(AuthTables(transaction))
 
     def set_clock_offset(self, seconds: int) -> None:
-        """Make simple tokens use the cluster's time. JWTs may be issued elsewhere, so they use the local clock."""
+        """Set the offset that converts local time to cluster time for simple tokens.
+
+        JWTs always use the local clock, because they may be issued outside the cluster.
+        """
         if isinstance(self._tokens, SimpleTokens):
             self._tokens.clock_offset = seconds
 
     def refresh(self, records: Records) -> AuthState:
-        """Read the auth state and revision. This runs once per turn, when the store is read anyway."""
+        """Reload the auth state and revision.
+
+        This is called once per event loop iteration, when the store is already being read.
+        """
         state = records.state()
         self.is_enabled = state.is_enabled
         self._revision = state.revision
@@ -98,16 +105,16 @@ class Authenticator:
         """Identify the caller from a token or a certificate.
 
         Args:
-            token: the client's token (see `Head.token`), or empty.
-            common_name: the name in the client's verified certificate, or empty.
-            now: monotonic seconds.
+            token: the client's token (see `Head.token`), or an empty string.
+            common_name: the common name from the client's verified certificate, or an empty string.
+            now: the current monotonic time, in seconds.
 
         Returns:
-            None if this member has not applied the entries that the token depends on, or has no store yet. Once a
-            confirmed read index is applied, None means InvalidAuthToken.
+            The caller, or None if this member has no store yet or has not applied the entries that the token depends
+            on. If the result is still None after catching up to a confirmed read index, treat it as InvalidAuthToken.
 
         Raises:
-            InvalidAuthToken: the token is invalid, or has expired.
+            InvalidAuthToken: the token is invalid or has expired.
         """
         if not self.is_enabled:
             return ANONYMOUS
@@ -123,7 +130,7 @@ class Authenticator:
         return Caller(common_name, self._revision) if common_name else ANONYMOUS
 
     def follow_keys(self) -> bool:
-        """Return whether a signing key was withdrawn since the last call. If so, all tokens are verified again."""
+        """Return whether a signing key has been withdrawn since the last call, and if so, invalidate cached tokens."""
         withdrawals = 0 if self._tokens is None else self._tokens.withdrawals()
         if withdrawals == self._withdrawals:
             return False
@@ -132,7 +139,7 @@ class Authenticator:
         return True
 
     def is_withdrawn(self, token: str, user: str) -> bool:
-        """Whether the token of a running call became invalid because its signing key was withdrawn."""
+        """Return whether a running call's token has become invalid because its signing key was withdrawn."""
         if not token or not self._withdrawals or self._tokens is None:
             return False
         if token not in self._signed_users:
@@ -142,12 +149,12 @@ class Authenticator:
         return self._signed_users[token] != user
 
     def user_of(self, token: str) -> str:
-        """Return the user for whom a token was last verified here, or "". This does not authenticate anyone."""
+        """Return the user name cached for a token, or "" if there is none. This does not authenticate the token."""
         known = self._known.get(token) or self._known_before.get(token)
         return "" if known is None else known.caller.user
 
     def _verify(self, token: str, now: float) -> Caller | None:
-        """Find the caller of a token that is not cached, or whose cache entry is out of date."""
+        """Verify a token whose cache entry is missing or stale, and return its caller."""
         if self._backend is None:
             return None
         with self._backend.read() as transaction:
@@ -164,20 +171,20 @@ class Authenticator:
         return proof.caller
 
     def _remember(self, token: str, proof: Proof, now: float) -> None:
-        """Cache a valid token, unless it has expired."""
+        """Cache a verified token, or raise InvalidAuthToken if it has expired."""
         seconds = proof.expires_at - self._wall_seconds()
         if proof.renewal_seconds:
             known = self._known.get(token) or self._known_before.get(token)
             if seconds > 0 or (known is not None and known.valid_until > now):
                 seconds = proof.renewal_seconds
         if seconds <= 0:
-            raise InvalidAuthToken("it has expired")
+            raise InvalidAuthToken("the token has expired")
         if len(self._known) >= _KNOWN_MAX:
             self._known_before, self._known = self._known, {}
         self._known[token] = _Known(proof, self._revision, now + seconds)
 
     def look_up(self, name: str) -> tuple[AuthState, User | None] | None:
-        """Return the current auth state and the user, if that exists. Return None if there is no store."""
+        """Return the current auth state and the named user (if any), or None if the store is not open."""
         if self._backend is None:
             return None
         with self._backend.read() as transaction:
@@ -185,7 +192,7 @@ class Authenticator:
             return self.refresh(records), records.user(name)
 
     def issue(self, user: str, state: AuthState) -> str:
-        """Issue a token for a user whose password was verified against the auth state ``state``.
+        """Issue a token for a user. ``state`` is the auth state against which the password was verified.
 
         Raises:
             ZetcdError: this member cannot issue tokens.

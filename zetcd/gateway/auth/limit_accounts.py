@@ -1,4 +1,4 @@
-"""Tracks how much of a limit one user or one prefix has used at one gateway."""
+"""Tracks each user's or prefix's usage against its limits on a single gateway."""
 
 from __future__ import annotations
 
@@ -11,55 +11,57 @@ from zetcd.core.mvcc.usage import holder_text
 from zetcd.errors import LimitReached, RateLimited, ZetcdError
 from zetcd.messages.limits import Limit
 
-#: The minimum delay before a rate-limit refusal is sent.
+#: The minimum delay before a rate limit error is sent to the client.
 REFUSAL_SECONDS: Final = 0.1
-#: The maximum delay before a rate-limit refusal is sent.
+#: The maximum delay before a rate limit error is sent to the client.
 REFUSAL_SECONDS_MAX: Final = 1.0
-#: The default burst size. It is lowered to the per-second limit, or raised to a tenth of that limit.
+#: The default burst size. The actual burst size is clamped to between 10% and 100% of the per-second limit.
 BURST_REQUESTS: Final = 100
-#: The burst size for resumed watches. It lets a session resume all of its watches after its member stops.
+#: The burst size for resumed watches. This allows a session to resume all of its watches when the member it was
+#: connected to stops.
 BURST_RESUMED_WATCHES: Final = 10_000
-#: The burst size for written bytes, expressed in seconds at the allowed rate.
+#: The burst allowance for written bytes, expressed in seconds at the allowed rate.
 BURST_WRITE_SECONDS: Final = 1.0
-#: In each period of this length, one renewal per lease is exempt from the rate limit. Even the shortest TTL needs
-#: renewals only about half as often.
+#: Each lease can be renewed once per interval without counting against the rate limit. Even a lease with the shortest
+#: TTL needs to be renewed only about half as often.
 RENEWAL_SECONDS: Final = 0.25
-#: The fractional parts of this number's multiples are spread evenly between 0 and 1.
+#: Used for jitter, because the fractional parts of its multiples are evenly distributed between 0 and 1.
 _GOLDEN_RATIO: Final = 1.618033988749895
 
 
 class Rate:
     """A rate limiter that allows a fixed amount per second, plus a short burst.
 
-    A request may overdraw the balance, so no request is too large. The next one waits until the debt is repaid.
+    A request may overdraw the balance, so no request is ever too large to be allowed. Later requests must wait until
+    the balance has recovered.
     """
 
     __slots__ = ("_bucket", "_text", "copies_count", "refusals_count")
 
     def __init__(self, a_second: int, burst: float, what: str) -> None:
-        """Start with a full allowance. ``what`` names the limit's unit in error messages."""
+        """Create a limiter with a full allowance. ``what`` describes the limit's unit for error messages."""
         self._bucket = TokenBucket(a_second, burst)
         self._text = f"at most {a_second} {what}"
-        #: The number of refusals that are being delayed.
+        #: The number of rejections that are currently being delayed.
         self.refusals_count = 0
-        #: The number of requests with ``ignore_value`` that have been charged but have no result yet.
+        #: The number of ``ignore_value`` requests that have been charged and are still waiting for a result.
         self.copies_count = 0
 
     def wait_seconds(self, now: float) -> float:
-        """Return the time until the next request is allowed, or at most 0 if it is allowed now."""
+        """Return the number of seconds until the next request is allowed (zero or negative if it is allowed now)."""
         self._bucket.fill(now)
         return -self._bucket.tokens / self._bucket.per_second
 
     def take(self, amount: int, now: float) -> None:
-        """Charge for a request. A negative amount is a refund."""
+        """Deduct ``amount`` from the allowance. A negative amount is a refund."""
         self._bucket.fill(now)
         self._bucket.tokens -= amount
 
     def refusal_seconds(self, amount: int, number: int) -> float:
-        """Return how long to delay a refusal.
+        """Return how long to wait before sending a rate limit error.
 
-        The delay is roughly the time needed to serve the requests that were refused earlier. ``number`` is the
-        refusal's sequence number, which adds jitter.
+        The delay is roughly the time it would take to serve the previously rejected requests. ``number`` is the
+        rejection's sequence number, and is used to add jitter.
         """
         longest = min(
             2 * self.refusals_count * amount / self._bucket.per_second,
@@ -68,12 +70,12 @@ class Rate:
         return REFUSAL_SECONDS + longest * (1 - number * _GOLDEN_RATIO % 1 / 2)
 
     def refusal(self, now: float) -> ZetcdError:
-        """Return the rate-limit error, which tells the client how long to wait from now."""
+        """Return a rate limit error that tells the client how long to wait before retrying."""
         return RateLimited(f"{self._text}; try again in {max(self.wait_seconds(now), 0.01):.2f} s")
 
 
 class Account:
-    """Tracks the rates, watches and connections that count towards one user's or prefix's limit."""
+    """Tracks the request and write rates, watches and connections of a user or prefix that has a limit."""
 
     __slots__ = (
         "_connections",
@@ -91,21 +93,21 @@ class Account:
         self.limit = limit
         #: The display name of the user or prefix.
         self.whose = holder_text((limit.user, limit.prefix))
-        #: Each rate limiter is None if that rate is unlimited.
+        #: The account's rate limiters. A limiter is None if the corresponding rate is unlimited.
         self.requests: Rate | None = None
         self.resumed_watches: Rate | None = None
         self.writes: Rate | None = None
         if limit.requests:
             burst = min(limit.requests, max(BURST_REQUESTS, limit.requests // 10))
             self.requests = Rate(limit.requests, burst - 1, f"requests a second {self.whose}")
-            what = f"watches a second {self.whose}"
+            what = f"watches per second {self.whose}"
             self.resumed_watches = Rate(limit.requests, BURST_RESUMED_WATCHES - 1, what)
         if limit.write_rate:
-            what = f"written bytes a second {self.whose}"
+            what = f"bytes written per second {self.whose}"
             self.writes = Rate(limit.write_rate, limit.write_rate * BURST_WRITE_SECONDS, what)
         #: An upper bound on the number of open watches.
         self.watches_count = 0
-        #: Connections on which the user has sent a request; some may be closed.
+        #: The connections on which the user has sent a request. Some of them may have been closed since.
         self._connections: set[int] = set()
         self._renewed: set[LeaseID] = set()
         self._renewed_until = 0.0
@@ -113,7 +115,7 @@ class Account:
     def refusal_of_connection(
         self, number: int, is_open: Callable[[int], bool]
     ) -> ZetcdError | None:
-        """Count a connection, or return an error if it exceeds the limit. Connection number 0 is ignored."""
+        """Register a connection, or return an error if it would exceed the limit. Connection number 0 is ignored."""
         allowed = self.limit.connections
         if not allowed or not number or number in self._connections:
             return None
@@ -121,8 +123,8 @@ class Account:
             self._connections = {each for each in self._connections if is_open(each)}
         if len(self._connections) >= allowed:
             return LimitReached(
-                f"{len(self._connections)} of {allowed} connections {self.whose} are open at this gateway; "
-                f"close some first"
+                f"{len(self._connections)} of {allowed} connections {self.whose} are already open on this "
+                "gateway; close some before opening more"
             )
         self._connections.add(number)
         return None

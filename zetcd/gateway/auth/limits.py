@@ -1,23 +1,26 @@
 """Enforces the per-gateway limits on requests, written bytes, watches and connections.
 
-Each user and each prefix with a limit has an account that refills steadily. A request is charged one unit in every
-account that applies to it, and unused units accumulate for a short burst. If an account is empty, the request is
-refused, and the error says when to retry. A valid, permitted put is also charged for its bytes; see
-`written_bytes`.
+Every user or prefix with a limit has an account that refills at a steady rate. A request costs one unit from each
+account that applies to it, and unused units accumulate to allow a short burst. If any of the accounts is empty, the
+request is rejected with an error that indicates when to retry. A valid, authorized put is also charged for the bytes it
+writes; see `written_bytes`.
 
-Refusals are delayed briefly, because a client that retries at once would otherwise cause the load that the limit should
-prevent. The delay grows with the account's waiting refusals, and varies so that clients do not all return at once.
+Rejections are delayed briefly, because clients that retry immediately would otherwise create the very load that the
+limit is meant to prevent. The delay increases with the number of pending rejections for the account, and includes
+jitter so that clients do not all retry at the same time.
 
-A request is charged to a prefix only if its user is permitted to make it, so no team can use up another's limit.
+A request is charged to a prefix only if the user is authorized to make the request, so one team cannot exhaust another
+team's limit.
 
-`zetcd.api.calls` lists the limits that each request counts towards. An administrative request from an ordinary user
-counts, although it is refused. A renewal is free if its lease exists and was not just renewed. That way, a user who
-has reached the limit does not lose a lease, and a user who renews in a loop cannot keep the leader busy.
+`zetcd.api.calls` specifies which limits each request type counts toward. An administrative request from a regular user
+is counted even though it is denied. A lease renewal is free if the lease exists and has not just been renewed. This
+ensures that a user who hits the limit does not lose a lease, while a user who renews in a tight loop cannot keep the
+leader busy.
 
-A connection counts for a user from the first request that the user makes on it until it closes.
+A connection counts toward a user's limit from the user's first request on that connection until the connection closes.
 
-Open watches are counted only when their limit seems to be reached. Until then, the number created is a sufficient
-upper bound.
+Open watches are counted exactly only when a watch limit appears to have been reached. Until then, the number of watches
+created serves as an upper bound.
 """
 
 from __future__ import annotations
@@ -46,37 +49,38 @@ from zetcd.messages.lease import LeaseKeepAliveRequest, LeaseRevokeRequest
 from zetcd.messages.limits import Budget, Limit
 from zetcd.messages.watch import WatchCreateRequest
 
-#: The limit on the total size of the requests that wait for a delayed refusal. Further refusals are sent at once.
+#: Maximum total size of the requests whose rejection is being delayed. Above this size, requests are rejected
+#: immediately.
 REFUSED_BYTES_MAX: Final = 16 * 1024 * 1024
-#: The minimum size charged for a delayed refusal. This caps the queue at 4,096 requests, which leaves room for
-#: other users.
+#: Each request with a delayed rejection counts as at least this many bytes. This caps the queue at 4,096 requests,
+#: leaving capacity for other users.
 REFUSED_BYTES_MIN: Final = 4096
 #: The minimum interval between recounts of the open watches.
 COUNT_SECONDS: Final = 0.02
-#: Each open watch lengthens the interval between recounts by this much.
+#: The time added to the recount interval for each open watch.
 _COUNT_SECONDS_PER_WATCH: Final = 0.000_02
-#: Fence requests are rate-limited as if they renewed a lease with this id. No real lease has it.
+#: Fence requests are rate-limited as if they were renewals of a lease with this id, which no real lease uses.
 _FENCES: Final = 0
 _KEY_OF: Final = {kind: CALLS[kind].key_of for kind in kinds_with(Counted.KEYS)}
 _COUNTED_FOR_USER: Final = kinds_with(Counted.USER)
 _NEVER_COUNTED: Final = kinds_with(Counted.LOGIN)
 _RENEWALS: Final = kinds_with(Counted.RENEWAL)
 
-#: Yields the user and the first key of each watch.
+#: Yields the user and start key of each open watch.
 OpenWatches = Callable[[], Iterable[tuple[str, bytes]]]
 #: Returns whether the connection with a given number is still open.
 IsConnected = Callable[[int], bool]
-#: A rate, and the amount that a request is charged against it.
+#: A rate limiter, and the amount that a request counts against it.
 _Charge = tuple[Rate, int]
 
 
 def is_never_open(_connection: int) -> bool:
-    """Report every connection as closed. This is used by a service that has no gateway."""
+    """Report every connection as closed. This is used when the service runs without a gateway."""
     return False
 
 
 class Limits:
-    """Enforces the user and prefix limits at one gateway."""
+    """Enforces user and prefix limits on a single gateway."""
 
     def __init__(
         self,
@@ -92,7 +96,7 @@ class Limits:
         self._guard = guard
         self._replies = replies
         self._backend: Backend | None = None
-        #: Whether any limit applies. If not, requests skip all other limit checks.
+        #: Whether any limits are in effect. If not, the limit checks are skipped entirely.
         self.is_active = False
         self.written = WrittenBytes()
         self.budgets = budgets
@@ -100,23 +104,23 @@ class Limits:
         self.stored: list[Limit] = []
         self._users: dict[str, Account] = {}
         self._prefixes: PrefixMap[Account] = PrefixMap({})
-        #: A heap of delayed refusals: (time to send, number, request, exhausted rate).
+        #: A heap of delayed rejections, stored as (send time, sequence number, request, exhausted rate limiter).
         self._refusals: list[tuple[float, int, Pending, Rate]] = []
         self._refused_bytes = 0
         self._watches = watches
         self._is_connected = is_connected
         self._count_at = float("-inf")
-        #: Number of refusals, for /metrics.
+        #: The number of rejected requests, reported in /metrics.
         self.refused_count = 0
 
     def set_backend(self, backend: Backend | None) -> None:
-        """Read limits from this store from now on. With None, the known limits stay in force."""
+        """Set the store from which limits are read. If ``backend`` is None, the current limits remain in effect."""
         self._backend = backend
         self.written.backend = backend
         self.reload()
 
     def reload(self) -> None:
-        """Load the limits that have changed, and keep the accounts of the others."""
+        """Reload the limits from the store, preserving the accounts of limits that have not changed."""
         if self._backend is None:
             return
         with self._backend.read() as transaction:
@@ -144,7 +148,7 @@ class Limits:
     # --- requests ---------------------------------------------------------------------------------
 
     def admit(self, pending: Pending) -> bool:
-        """Return whether a request is within its rate limits. If not, it is refused after a short delay.
+        """Return whether a request is within its rate limits. If it is not, reject it after a short delay.
 
         Raises:
             LimitReached: the user has too many connections.
@@ -152,7 +156,7 @@ class Limits:
         request, now = pending.request, pending.started
         connection = self._replies.connection_of(pending)
         if pending.request_id < 0 and not (connection and type(request) in _RENEWALS):
-            # This is one step of a call that was counted when it began.
+            # This request is a step in a multi-step call, which was already counted when it started.
             return True
         accounts = self._accounts_of(pending.credentials, request, now)
         if type(request) is FenceRequest:
@@ -176,12 +180,15 @@ class Limits:
                 raise refusal
 
     def admit_write(self, pending: Pending) -> bool:
-        """Return whether an authorized write is within its byte rates. If not, it is refused after a short delay."""
+        """Return whether an authorized write is within its write rate limits.
+
+        If it is not, reject it after a short delay.
+        """
         request, now = pending.request, pending.started
         self.written.forget_ended(now)
         user = "" if pending.caller is None else pending.caller.user
         payments = self._payments(self._concerned(user, _keys_of(request) or ()), request)
-        # Each step of a multi-step call is charged, but only `admit_call` can refuse such a call.
+        # Every step of a multi-step call is charged, but the call can only be rejected up front, by `admit_call`.
         if pending.request_id >= 0:
             for rate, prefix, size in payments:
                 if rate.wait_seconds(now) > 0 or (rate.copies_count and has_copy(request, prefix)):
@@ -193,12 +200,12 @@ class Limits:
         return True
 
     def _refuse_later(self, pending: Pending, empty: Rate, amount: int) -> None:
-        """Queue a delayed refusal, or raise it at once if the queue is full."""
+        """Schedule a delayed rejection, or raise the error immediately if the queue is full."""
         now = pending.started
         size = max(pending.body_bytes, REFUSED_BYTES_MIN)
         if self._refused_bytes + size > REFUSED_BYTES_MAX:
             raise empty.refusal(now)
-        # A refusal that came after the client's deadline would look like an unknown outcome.
+        # Send the rejection before the client's deadline. Otherwise the client would treat the outcome as unknown.
         deadline = min(pending.deadline, pending.client_deadline or pending.deadline)
         seconds = min(empty.refusal_seconds(amount, self.refused_count), (deadline - now) / 2)
         heappush(self._refusals, (now + seconds, self.refused_count, pending, empty))
@@ -208,21 +215,21 @@ class Limits:
     def admit_call(
         self, credentials: Credentials, request: Message, now: float, connection: int = 0
     ) -> None:
-        """Admit a call that consists of several requests, such as a lock, and count it as ``request``.
+        """Admit a multi-step call, such as a lock, and charge for it as if it were ``request``.
 
         Raises:
             RateLimited, LimitReached: the call or its connection exceeds a limit.
         """
         accounts = self._accounts_of(credentials, request, now)
         self._admit_connection(accounts, connection)
-        # The bytes are charged later, for each step of the call.
+        # Written bytes are charged later, as each step of the call runs.
         writes = [(rate, 0) for rate, _prefix, _size in self._payments(accounts, request)]
         refused = self._take(_one_request(accounts) + writes, now)
         if refused is not None:
             raise refused[0].refusal(now)
 
     def answer(self, now: float) -> None:
-        """Send the delayed refusals that are due."""
+        """Send any delayed rejections that are now due."""
         self.written.forget_ended(now)
         refusals = self._refusals
         while refusals and refusals[0][0] <= now:
@@ -232,11 +239,11 @@ class Limits:
             self._replies.fail(pending, rate.refusal(now))
 
     def wake_at(self) -> float:
-        """Return when `answer` is next due, or infinity if it is not."""
+        """Return the time at which `answer` should next be called, or infinity if no rejections are pending."""
         return self._refusals[0][0] if self._refusals else float("inf")
 
     def _accounts_of(self, credentials: Credentials, request: Message, now: float) -> list[Account]:
-        """Return the accounts that a request is charged to. Invalid credentials are refused later, not here."""
+        """Return the accounts to charge for a request. Invalid credentials are rejected at a later stage."""
         if type(request) in _NEVER_COUNTED:
             return []
         keys = _keys_of(request)
@@ -256,10 +263,10 @@ class Limits:
         return self._concerned(caller.user, keys if is_allowed else ())
 
     def _is_free_for(self, own: Account, request: Message, now: float) -> bool:
-        """Whether a lease request is exempt from its user's request rate.
+        """Return whether a lease request is exempt from the user's request rate limit.
 
         Raises:
-            InvalidArgument: the id of the lease has more than 64 bits.
+            InvalidArgument: the lease id does not fit in 64 bits.
         """
         if own.requests is None or not isinstance(
             request, (LeaseKeepAliveRequest, LeaseRevokeRequest)
@@ -270,16 +277,16 @@ class Limits:
             return True
         with self._backend.read() as transaction:
             lease = load_lease(transaction, request.id)
-        # Requests for unknown leases are charged. Otherwise a client could guess ids without limit.
+        # Charge for requests on unknown leases. Otherwise a client could guess lease ids at an unlimited rate.
         if lease is None:
             return False
         if CALLS[type(request)].counted is Counted.RENEWAL:
             return own.is_first_renewal(request.id, now)
-        # The user owns this lease, so its grant was already counted.
+        # Revoking is free for the lease's owner, who was already charged for the grant.
         return lease.owner == own.limit.user
 
     def _payments(self, accounts: list[Account], request: Message) -> list[Payment]:
-        """Return a request's charges against the write rates of these accounts."""
+        """Return how much a request counts against each account's write rate limit."""
         payments: list[Payment] = []
         for account in accounts:
             if account.writes is not None:
@@ -289,13 +296,13 @@ class Limits:
         return payments
 
     def _concerned(self, user: str, keys: Iterable[bytes]) -> list[Account]:
-        """Return the accounts that a request is charged to, without duplicates."""
+        """Return the distinct accounts that apply to ``user`` and ``keys``."""
         found = {id(each): each for key in keys for each in self._prefixes.over(key)}
         own = self._users.get(user)
         return [*found.values()] if own is None else [own, *found.values()]
 
     def _take(self, charges: list[_Charge], now: float) -> _Charge | None:
-        """Apply all charges. If a rate is exhausted, apply none and return the charge against that rate."""
+        """Apply all charges atomically. If a rate limit is exhausted, apply none and return the charge that failed."""
         for rate, amount in charges:
             if rate.wait_seconds(now) > 0:
                 self.refused_count += 1
@@ -309,7 +316,7 @@ class Limits:
     def refusal_of_watch(
         self, user: str, request: WatchCreateRequest, now: float, connection: int = 0
     ) -> ZetcdError | None:
-        """Count a new watch and return None, or return the refusal if it exceeds a limit."""
+        """Count a new watch against the limits, and return an error if it exceeds one, or None otherwise."""
         try:
             self._admit_connection(self._concerned(user, ()), connection)
         except LimitReached as refusal:
@@ -321,8 +328,8 @@ class Limits:
             if account.watches_count >= account.limit.watches:
                 self.refused_count += 1
                 return LimitReached(
-                    f"{account.watches_count} of {account.limit.watches} watches {account.whose} are open "
-                    f"at this gateway; cancel some first"
+                    f"{account.watches_count} of {account.limit.watches} watches {account.whose} are already "
+                    "open on this gateway; cancel some before creating more"
                 )
         refused = self._take(_one_watch(self._concerned(user, (request.key,)), request), now)
         if refused is not None:
@@ -353,10 +360,10 @@ def _one_request(accounts: list[Account]) -> list[_Charge]:
 
 
 def _one_watch(accounts: list[Account], request: WatchCreateRequest) -> list[_Charge]:
-    """Return the charges for one new watch.
+    """Return the rate limit charges for creating a watch.
 
-    Resumed watches have their own rate, because a client that fails over resumes all of its watches at once, and a
-    refusal would end one.
+    Resumed watches have a separate rate limiter, because a client resumes all of its watches at once when it fails
+    over, and any watch that is rejected would be terminated.
     """
     if request.start_revision <= 0:
         return _one_request(accounts)

@@ -1,11 +1,11 @@
-"""Handles requests that need a password checked or hashed. That is slow, so the password actor does it.
+"""Handles requests that verify or hash a password, offloading the slow work to the password actor.
 
     log-in          password and stored hash → password actor → a token, or AuthFailed
     new password    password → password actor → its hash takes its place, and the request proceeds
 
 Invariants
-    - Passwords are sent only to the password actor, and never reach the log.
-    - Every refused log-in gets the same answer after the same time, whether the user exists or not.
+    - Passwords are sent only to the password actor, and are never written to the log.
+    - Every failed login gets the same response after the same delay, whether or not the user exists.
 """
 
 from __future__ import annotations
@@ -36,9 +36,9 @@ from zetcd.messages.auth import (
 from zetcd.messages.kv import ResponseHeader
 from zetcd.messages.node import PasswordCheck, PasswordChecked, PasswordHash, PasswordHashed
 
-#: bcrypt ignores the bytes of a password beyond this length.
+#: bcrypt ignores any password bytes beyond this length.
 PASSWORD_BYTES_MAX: Final = 72
-#: The longest time that a login waits in the queue. As in etcd, the normal request timeout does not apply, because
+#: The maximum time that a login can wait in the queue. As in etcd, the normal request timeout does not apply, because
 #: all clients log in at once after an outage.
 LOGIN_SECONDS_MAX: Final = 60.0
 
@@ -48,16 +48,16 @@ def _no_host(_pending: Pending) -> str:
 
 
 class _Waiting(NamedTuple):
-    """A request that waits for the password actor."""
+    """A request that is waiting for a response from the password actor."""
 
     pending: Pending
     question: PasswordCheck | PasswordHash
-    #: The callback that continues the request once its password is hashed.
+    #: The callback that resumes processing the request once its password has been hashed.
     proceed: Callable[[Pending], None] | None = None
 
 
 class Logins:
-    """The requests of one gateway that wait for the password actor."""
+    """Tracks a gateway's requests while they wait for the password actor."""
 
     def __init__(
         self,
@@ -68,14 +68,14 @@ class Logins:
         password_length_min: int = 0,
         host_of: Callable[[Pending], str] = _no_host,
     ) -> None:
-        """Start with nothing to do.
+        """Initialize with no pending requests.
 
         Args:
             identity: the gateway's authenticator.
-            replies: receives the responses.
+            replies: used to send responses to clients.
             header: returns a response header.
             password_length_min: the minimum number of characters in a new password.
-            host_of: returns the address of a request's client.
+            host_of: returns the client address for a request.
         """
         self._host_of = host_of
         self._password_length_min = password_length_min
@@ -85,15 +85,15 @@ class Logins:
         self._waiting: dict[int, _Waiting] = {}
         self._last_id = 0
         self._to_password: list[PasswordCheck | PasswordHash] = []
-        #: The numbers of successful and failed logins.
+        #: Counters for successful and failed logins.
         self.success_count = 0
         self.failure_count = 0
 
     def authenticate(self, pending: Pending) -> None:
-        """Answer an `AuthenticateRequest`, after everything committed before its arrival has been applied here.
+        """Handle an `AuthenticateRequest` once this member has applied everything committed before it arrived.
 
         Raises:
-            AuthNotEnabled: authentication is off.
+            AuthNotEnabled: authentication is disabled.
         """
         request = cast(AuthenticateRequest, pending.request)
         found = self._identity.look_up(request.name)
@@ -105,7 +105,8 @@ class Logins:
         stored = b"" if user is None or user.no_password else user.password_hash
         patience = min(pending.client_deadline or float("inf"), pending.started + LOGIN_SECONDS_MAX)
         pending.deadline = max(pending.deadline, patience)
-        # The excess bytes cannot affect the result, and could fill the queue with megabytes.
+        # Truncate the name and password. The extra bytes cannot affect the result, but could fill the queue with
+        # megabytes of data.
         name, password = request.name[: NAME_BYTES_MAX + 1], request.password[:PASSWORD_BYTES_MAX]
         question = PasswordCheck(
             self._next_id(), name, password, stored, pending.deadline, self._host_of(pending)
@@ -116,8 +117,8 @@ class Logins:
         """Replace the password of a `UserAddRequest` or `UserChangePasswordRequest` with its hash.
 
         Args:
-            pending: the request, which must be authorized because hashing is expensive.
-            proceed: continues the request; an error that it raises becomes the response.
+            pending: the request. It must already be authorized, because hashing is expensive.
+            proceed: continues processing the request. Any error that it raises is returned to the client.
 
         Raises:
             PasswordTooLong: bcrypt would ignore part of the password.
@@ -127,7 +128,7 @@ class Logins:
         if len(request.password.encode()) > PASSWORD_BYTES_MAX:
             raise PasswordTooLong
         if len(request.password) < self._password_length_min:
-            raise PasswordTooShort(f"at least {self._password_length_min} characters are needed")
+            raise PasswordTooShort(f"at least {self._password_length_min} characters are required")
         question = PasswordHash(self._next_id(), request.password, pending.deadline)
         self._ask(_Waiting(pending, question, proceed))
 
@@ -140,11 +141,14 @@ class Logins:
         self._to_password.append(waiting.question)
 
     def take(self) -> list[PasswordCheck | PasswordHash]:
-        """Return the messages for the password actor. A request is answered even if its message cannot be sent."""
+        """Remove and return the messages for the password actor.
+
+        Each request gets a response even if its message cannot be sent.
+        """
         questions, self._to_password = self._to_password, []
         return questions
 
-    # --- answers of the password actor ------------------------------------------------------------
+    # --- responses from the password actor --------------------------------------------------------
 
     def checked(self, message: PasswordChecked) -> None:
         """Complete a login once the password actor has checked its password."""
@@ -168,7 +172,7 @@ class Logins:
             raise begun_nothing(Timeout("the store is not open"))
         state, user = found
         if user is None or user.password_hash != question.password_hash:
-            # The user has changed meanwhile, so the login starts again, as in etcd.
+            # The user was modified during the password check, so restart the login, as etcd does.
             self.authenticate(pending)
             return
         token = self._identity.issue(question.user, state)
@@ -181,7 +185,9 @@ class Logins:
         if waiting is None or not waiting.pending.is_open:
             return
         pending, proceed = waiting.pending, waiting.proceed
-        assert proceed is not None, "a hash was asked for"
+        assert proceed is not None, (
+            "received a password hash for a request that did not ask for one"
+        )
         try:
             if message.error:
                 raise error_of(message.error)
@@ -192,7 +198,7 @@ class Logins:
             self._replies.fail(pending, error)
 
     def password_restarted(self) -> None:
-        """Resend all unanswered requests to the restarted password actor."""
+        """Resend all outstanding requests after the password actor has restarted."""
         self._waiting = {
             request_id: waiting
             for request_id, waiting in self._waiting.items()

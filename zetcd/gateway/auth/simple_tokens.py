@@ -10,7 +10,7 @@ from zetcd.core.auth.tokens import Proof, is_genuine, make_token, read_token
 from zetcd.errors import InvalidAuthToken, Unhealthy
 from zetcd.messages.auth import AuthState, Caller
 
-#: A token's issue time may be this many seconds in the future, even if its TTL is shorter.
+#: A token's issue time is allowed to be up to this many seconds in the future, even if the TTL is shorter than that.
 _AHEAD_SECONDS: Final = 60.0
 
 
@@ -20,23 +20,23 @@ class SimpleTokens:
     def __init__(
         self, ttl_seconds: float, wall_seconds: Callable[[], int], nonce: Callable[[], bytes]
     ) -> None:
-        """Make tokens that expire after ``ttl_seconds`` without use.
+        """Create a provider whose tokens expire after ``ttl_seconds`` of inactivity.
 
         Args:
-            ttl_seconds: as ``auth-token-ttl``.
-            wall_seconds: Unix time.
+            ttl_seconds: the value of the ``auth-token-ttl`` setting.
+            wall_seconds: returns the current Unix time.
             nonce: returns `NONCE_BYTES` random bytes.
         """
         self._ttl_seconds = ttl_seconds
         self._wall_seconds = wall_seconds
         self._nonce = nonce
-        #: The offset in seconds from this machine's clock to the cluster's time, which token timestamps use.
+        #: The offset from the local clock to cluster time, in seconds. Token timestamps are in cluster time.
         self.clock_offset = 0
 
     def issue(self, user: str, state: AuthState) -> str:
         if not state.token_key:
-            # A store from a snapshot or an archive has no token key until the leader has created one.
-            raise Unhealthy("the store has no key for tokens yet")
+            # A store restored from a snapshot or an archive has no token signing key until the leader creates one.
+            raise Unhealthy("the store does not have a token signing key yet")
         return make_token(
             state.token_key,
             user,
@@ -46,7 +46,7 @@ class SimpleTokens:
         )
 
     def read(self, text: str, records: Records) -> Proof | None:
-        """See `Tokens.read`. A token becomes invalid when its user is deleted or gets a new password."""
+        """Implement `Tokens.read`. A token becomes invalid when its user is deleted or the password is changed."""
         token = read_token(text)
         if token is None:
             raise InvalidAuthToken
@@ -59,15 +59,15 @@ class SimpleTokens:
         if user is None or user.since > token.auth_revision:
             raise InvalidAuthToken
         issued_at = token.issued_at - self.clock_offset
-        # A wrong clock can put the issue time far in the future, which must not extend the token's validity.
+        # An incorrect clock can produce an issue time far in the future. Do not let that extend the token's validity.
         is_from_future = issued_at > self._wall_seconds() + max(self._ttl_seconds, _AHEAD_SECONDS)
         expires_at = 0.0 if is_from_future else issued_at + self._ttl_seconds
         return Proof(Caller(token.user, token.auth_revision), expires_at, self._ttl_seconds)
 
     def withdrawals(self) -> int:
-        """Return 0, because the signing key changes only while authentication is off."""
+        """Return 0, because the signing key can change only while authentication is disabled."""
         return 0
 
     def signed_user(self, text: str) -> str:
-        """Never called, because the signing key of simple tokens is never withdrawn."""
+        """This method is never called, because the signing key for simple tokens is never withdrawn."""
         raise NotImplementedError

@@ -1,4 +1,4 @@
-"""Answers queries about users, roles, permissions and limits, from one transaction."""
+"""Serves queries about users, roles, permissions and limits from a single transaction."""
 
 from __future__ import annotations
 
@@ -27,7 +27,7 @@ from zetcd.messages.limits import LimitUse, StoredUse
 
 Question = AuthStatusRequest | UserGetRequest | UserListRequest | RoleGetRequest | RoleListRequest
 
-#: etcd reports full access for the role ``root``, regardless of its grants.
+#: etcd reports full access for the ``root`` role, regardless of the permissions granted to it.
 _EVERYTHING: Final = Permission(PermissionType.READWRITE, b"", b"\0")
 
 
@@ -36,7 +36,7 @@ def answer(
     question: AuthStatusRequest | UserGetRequest | RoleGetRequest,
     header: ResponseHeader,
 ) -> Message:
-    """Answer a query about users, roles or the auth status.
+    """Build the response to a query about a user, a role or the auth status.
 
     Raises:
         UserNotFound, RoleNotFound: the user or role does not exist.
@@ -57,7 +57,7 @@ def answer(
 
 
 def limits_in_use(transaction: ReadTransaction, owned: Counter[str]) -> tuple[LimitUse, ...]:
-    """Return all limits and their usage. ``owned`` holds the number of leases of each user."""
+    """Return all limits along with their current usage. ``owned`` contains the lease count for each user."""
     tables = AuthTables(transaction)
     stored, nothing = tables.uses(), StoredUse()
     limits = list(tables.limits())

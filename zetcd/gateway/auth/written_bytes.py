@@ -1,10 +1,11 @@
 """Charges writes against the byte rate limits, and corrects each charge when the result arrives.
 
-A write is charged before it is proposed, and is refunded if it certainly wrote nothing.
+A write is charged before it is proposed, and the charge is refunded if the write is known to have had no effect.
 
-A put with ``ignore_value`` is a *copy*: the request is small, but the store writes the value again. The size is
-known only once the put is applied. The put is therefore charged for this member's current value, and the charge is
-corrected from the result. Each rate allows one request with copies in flight at a time.
+A put with ``ignore_value`` is called a *copy*, because the store rewrites the existing value even though the request is
+small. The actual size is not known until the put is applied, so the initial charge is based on the key's current value
+on this member, and is corrected when the result arrives. Each rate limiter allows only one request containing copies to
+be in flight at a time.
 """
 
 from __future__ import annotations
@@ -32,11 +33,12 @@ from zetcd.messages.kv import (
 from zetcd.messages.node import ApplyResults
 from zetcd.messages.standby import SwitchResponse
 
-#: A proposed write without a result counts as in flight for at least this time, even if its client gives up earlier.
+#: A proposed write that has no result yet is considered in flight for at least this long, even if the client gives up
+#: sooner.
 RESULT_SECONDS: Final = 5.0
 _RESPONSE_DECODER: Final = UnionDecoder(UnaryResponse | SwitchResponse)
 
-#: One charge for a write: (rate limiter, prefix of the limit, bytes charged).
+#: A rate limit charge for a write, as a (rate limiter, key prefix, bytes charged) tuple.
 Payment = tuple[Rate, bytes, int]
 
 
@@ -50,15 +52,16 @@ def has_copy(request: Message, prefix: bytes) -> bool:
 
 
 class WrittenBytes:
-    """The writes of one gateway that have been charged but have no result yet."""
+    """Tracks a gateway's writes from the time they are charged until their results arrive."""
 
     def __init__(self) -> None:
         self.backend: Backend | None = None
-        #: The charged writes, oldest first. The proposal queue and `RESULT_SECONDS` bound their number.
+        #: The writes that have been charged, oldest first. Their number is bounded by the proposal queue and
+        #: `RESULT_SECONDS`.
         self._paid: OrderedDict[Pending, list[Payment]] = OrderedDict()
 
     def size(self, request: Message, prefix: bytes, revision: Revision = 0) -> int:
-        """Return how many bytes a request writes under ``prefix``. For a transaction, the larger branch counts."""
+        """Return how many bytes a request writes under ``prefix``, using the larger branch of a transaction."""
         if isinstance(request, TxnRequest):
             success = sum(self.size(each, prefix, revision) for each in request.success)
             return max(success, sum(self.size(each, prefix, revision) for each in request.failure))
@@ -71,7 +74,7 @@ class WrittenBytes:
     def _stored_bytes(self, key: bytes, revision: Revision) -> int:
         """Return the size of a key and its value at a revision.
 
-        If the revision is 0 or compacted, the newest value is used.
+        The latest value is used if ``revision`` is 0 or has been compacted.
         """
         if self.backend is None:
             return 0
@@ -83,14 +86,14 @@ class WrittenBytes:
             return 0 if entry is None else view.stored_bytes(entry)
 
     def pay(self, pending: Pending, payments: list[Payment]) -> None:
-        """Charge for the bytes of a write that is about to be proposed."""
+        """Charge a write against its rate limits just before it is proposed."""
         self._paid[pending] = payments
         for rate, prefix, size in payments:
             rate.take(size, pending.started)
             rate.copies_count += has_copy(pending.request, prefix)
 
     def applied(self, pendings: list[Pending], results: ApplyResults, now: float) -> None:
-        """Correct the charges for the requests of an applied batch."""
+        """Adjust the charges for a batch's requests after the batch has been applied."""
         errors = frozenset(results.errors)
         for position, pending in enumerate(pendings):
             for rate, prefix, size in self._end(pending):
@@ -103,7 +106,7 @@ class WrittenBytes:
                     rate.take(self.size(pending.request, prefix, revision) - size, now)
 
     def forget_ended(self, now: float) -> None:
-        """Forget the oldest writes that ended without a result, and refund those that were never proposed."""
+        """Stop tracking the oldest writes that finished without a result, refunding any that were never proposed."""
         while self._paid:
             pending = next(iter(self._paid))
             if pending.is_open or (pending.is_proposed and now < pending.started + RESULT_SECONDS):

@@ -1,25 +1,27 @@
-"""The console: the page that each member serves at ``/console/``, as plain files without a build step.
+"""The web console, which each member serves at ``/console/``. It consists of static files and has no build step.
 
 How it works
-    The page has no API of its own. It calls the JSON gateway with its user's token, and shows the
-    sentences of `zetcd.health`. `zetcd.gateway.etcd.endpoints` serves the files. All addresses are relative, and the
-    route follows ``#``, so it works below any path of a proxy.
+    The console has no API of its own. It calls the JSON gateway with the user's token and displays the messages
+    produced by `zetcd.health`. Its files are served by `zetcd.gateway.etcd.endpoints`. All URLs are relative and the
+    route comes after the ``#``, so the console works behind a proxy under any path prefix.
 
 Invariants
-    - Keys, values, names and errors become text nodes only: ``dom.js`` makes every element, and the page's policy
-      forbids everything that parses HTML.
-    - Bytes are strings with one character for each byte. ``bytes.js`` turns them into text for people.
-    - Every change is conditional on the key's revision, and the page never retries it.
+    - Keys, values, names and errors are only ever inserted as text nodes. All elements are created by ``dom.js``, and
+      the content security policy blocks every API that parses HTML.
+    - Binary data is represented as strings with one character per byte. ``bytes.js`` converts these to human-readable
+      text.
+    - Every write is conditional on the key's revision and is never retried by the console.
 
 Files
-    ``main.js`` has the header and chooses the page: ``overview.js`` with ``charts.js``, ``keys.js`` with ``key.js``,
-    ``sizes.js``, ``watch.js``, ``leases.js`` or ``top.js``. ``search.js`` searches for keys.
-    ``verdict.js`` shows problems in a banner, and turns advice into links.
-    ``api.js`` makes calls, ``session.js`` logs in and knows the permissions.
-    ``value.js`` shows a value, ``kubernetes.js`` decodes objects by ``kubernetes.json``, ``diff.js`` compares and
-    merges lines, ``editor.js`` edits a value, ``change.js`` writes and undoes, and ``format.js`` writes numbers.
-    ``asof.js`` turns a typed time into a revision.
+    ``main.js`` renders the header and routes to one of the pages: ``overview.js`` (with ``charts.js``), ``keys.js``
+    (with ``key.js``), ``sizes.js``, ``watch.js``, ``leases.js`` or ``top.js``. ``search.js`` implements key search.
+    ``verdict.js`` displays problems in a banner and renders suggested actions as links. ``api.js`` makes API calls, and
+    ``session.js`` handles login and permissions. ``value.js`` displays values, ``kubernetes.js`` decodes objects using
+    ``kubernetes.json``, and ``diff.js`` implements line-based diff and merge. ``editor.js`` is the value editor,
+    ``change.js`` applies and undoes changes, and ``format.js`` formats numbers. ``asof.js`` converts a time entered by
+    the user to a revision.
 
 Limits
-    The console cannot change members, users or roles, delete a prefix, revoke leases, or search in values.
+    The console cannot modify members, users or roles. It also cannot delete by prefix, revoke leases or search the
+    contents of values.
 """

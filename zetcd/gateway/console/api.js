@@ -1,20 +1,21 @@
-// Calls the JSON gateway.
+// Sends API requests to the JSON gateway.
 
 import { fromBase64 } from "./bytes.js";
 
 const NEEDS_USER = /invalid auth token|user name is empty|revision of auth store is old/;
-// After these gRPC codes a write may have been executed: canceled, unknown, deadline, internal, unavailable.
+// gRPC status codes for which a write may have been applied: canceled, unknown, deadline exceeded, internal and
+// unavailable.
 const AMBIGUOUS = new Set([1, 2, 4, 13, 14]);
 const NO_LEADER = "etcdserver: no leader";
 
-// The `session` has changed, a user has `signed-in`, a key was `changed`, an editor was `opened` or `closed`,
-// or a read was `local`.
+// The console's event bus. The events are `session` (the session changed), `signed-in` (a user signed in), `changed`
+// (a key was modified), `opened` and `closed` (for the editor), and `local` (whether a read was served locally).
 const events = new EventTarget();
 export const announce = (type, detail) => events.dispatchEvent(new CustomEvent(type, { detail }));
 export const listen = (type, then, signal) =>
   events.addEventListener(type, (/** @type {CustomEvent} */ event) => then(event.detail), { signal });
 
-/** The token, and the function that asks the user for a new one. `session.js` sets both. */
+/** The auth token, and a function that prompts the user to sign in again. Both are set by `session.js`. */
 export const credentials = { token: "", renew: async () => false };
 
 export class CallError extends Error {
@@ -31,7 +32,7 @@ export class CallError extends Error {
 /** Sends a POST request, and returns the response once its headers arrive. */
 export async function post(path, body, { signal, needsLeader, isAnonymous = false }) {
   const headers = { "Content-Type": "application/json" };
-  // The Authorization header may be in use by a proxy.
+  // Avoid the Authorization header, because a proxy may be using it.
   if (credentials.token && !isAnonymous) headers["Grpc-Metadata-Token"] = credentials.token;
   if (needsLeader) headers["Grpc-Metadata-Hasleader"] = "true";
   const options = { method: "POST", headers, body: JSON.stringify(body), signal };
@@ -67,7 +68,10 @@ export async function attempt(
   }
 }
 
-/** Makes a call. A call refused for lack of a user had no effect, and is retried after sign-in. */
+/**
+ * Makes a call, and retries it after sign-in if authentication is required. The retry is safe because the rejected call
+ * had no effect.
+ */
 export async function call(path, body, options) {
   for (;;) {
     const token = credentials.token;
@@ -79,7 +83,7 @@ export async function call(path, body, options) {
   }
 }
 
-/** Reads linearizably, and falls back to a serializable read. */
+/** Performs a linearizable read, falling back to a serializable read if necessary. */
 export async function read(path, body, signal) {
   try {
     const response = await call(path, body, { signal, needsLeader: true, seconds: 5 });
@@ -93,7 +97,7 @@ export async function read(path, body, signal) {
   return response;
 }
 
-/** Returns the first key of a range response as { value, revision, version, lease }, or null. */
+/** Returns the first key in a range response as { value, revision, version, lease }, or null if there is none. */
 export function entryOf(response) {
   const found = response.kvs?.[0];
   if (!found) return null;

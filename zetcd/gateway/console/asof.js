@@ -1,4 +1,4 @@
-// The "As of" control: asks for a time or a revision, and shows which one is displayed.
+// The "As of" control, which lets the user choose a past time or revision and indicates which one is being viewed.
 
 import { button, dialog, field, fill, form, h, input } from "./dom.js";
 import { clock, number, time } from "./format.js";
@@ -11,7 +11,10 @@ const FORMS = "14:30, 10m ago or 2026-12-24T14:30:05Z";
 
 const isDay = (day) => new Date(day).toJSON()?.startsWith(day);
 
-/** Returns Unix seconds, or NaN. The zone defaults to local, and the day to the most recent match. */
+/**
+ * Parses a time into Unix seconds, or returns NaN if it is invalid. The time zone defaults to local time, and the date
+ * defaults to the most recent occurrence of that time.
+ */
 export function parseTime(text, now) {
   const ago = AGO.exec(text);
   if (ago) return now - Number(ago[1]) * UNIT_SECONDS[ago[2].toLowerCase()];
@@ -24,9 +27,9 @@ export function parseTime(text, now) {
   return days.map(on).find((each) => each <= now) ?? NaN;
 }
 
-/** Returns the URL parameters for a typed time, or throws an error that explains the problem. */
+/** Converts a time entered by the user to URL parameters, or throws an error that explains the problem. */
 async function resolve(text) {
-  // Use the member's clock, because the member recorded the times.
+  // Use the member's clock, because the revision timestamps were recorded by the member.
   const { time: now } = await readOverview(Math.floor(Date.now() / 1000));
   const at = parseTime(text, now);
   if (Number.isNaN(at)) throw new Error(`"${text}" is not a time. Write it like ${FORMS}.`);
@@ -42,7 +45,7 @@ async function resolve(text) {
   return { rev: moment.revision, at, upto: moment.revision_max };
 }
 
-/** Returns links to times in the last hour for which the overview knows the revision. */
+/** Returns links to points in the last hour for which the overview has a recorded revision. */
 async function moments(link, close) {
   const { points, time: now, compact_revision: compacted } = await readOverview(0);
   const kept = points.filter(([, revision]) => revision >= compacted);
@@ -77,7 +80,10 @@ export function askPast(place) {
   });
 }
 
-/** Describes the past state on display. Times are sampled, so it names the changes that may be missing. */
+/**
+ * Returns a banner that identifies the past state being viewed. Revision times are only sampled, so the banner also
+ * notes which changes may be missing.
+ */
 export function pastBanner({ key, revision, link }, parameters) {
   const [at, upto] = [parameters.at, parameters.upto].map((each) => (/^\d{1,12}$/.test(each) ? Number(each) : 0));
   const shown = `revision ${number(revision)}`;

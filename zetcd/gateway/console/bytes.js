@@ -1,9 +1,10 @@
-// Bytes are strings with one character for each byte, as atob returns them.
+// Byte strings are represented as JavaScript strings with one character per byte, the format that atob returns.
 
 const decoder = new TextDecoder("utf-8", { fatal: true, ignoreBOM: true });
 // Characters that are invisible or change the text direction.
 const HIDDEN = /(?![\n\t ])[\p{C}\p{Z}\p{Default_Ignorable_Code_Point}]/u;
-// Invisible characters with a visible effect: in an emoji, after a joining Arabic letter, or after an Indic virama.
+// Invisible characters that affect rendering: those inside an emoji, after a joining Arabic letter, or after an
+// Indic virama.
 const EMOJI = /(?=[^\0-\x7f]|.\ufe0f)\p{RGI_Emoji}/v;
 const ARABIC_BREAK = /(?<=(?![آأؤإاةدذرزوژڈڑۀۆۇۈۉۋےۓەء])[\p{L}&&\p{Script=Arabic}]\p{Mn}?)\u200c(?=\p{Script=Arabic})/v;
 const INDIC_JOINER = /(?<=[\u094d\u09cd\u0a4d\u0acd\u0b4d\u0bcd\u0c4d\u0ccd\u0d4d\u0dca])(?:\u200c|\u200d)(?=\p{L})/v;
@@ -11,7 +12,7 @@ const SHOWN_OR_HIDDEN = new RegExp(
   `${EMOJI.source}|${ARABIC_BREAK.source}|${INDIC_JOINER.source}|(${HIDDEN.source})`,
   "gv",
 );
-// Lists shorten a name longer than NAME_MAX to about its first HEAD and last TAIL characters.
+// In lists, a name longer than NAME_MAX is shortened to roughly its first HEAD and last TAIL characters.
 const [NAME_MAX, HEAD, TAIL] = [100, 48, 24];
 const SEQUENCE = /[\xc2-\xdf][\x80-\xbf]|[\xe0-\xef][\x80-\xbf]{2}|[\xf0-\xf4][\x80-\xbf]{3}|[\x80-\xff]/g;
 
@@ -29,7 +30,7 @@ export function fromArray(array) {
 
 export const fromText = (text) => fromArray(new TextEncoder().encode(text));
 
-/** Returns the text, or null if the bytes are not UTF-8. */
+/** Decodes bytes as UTF-8, or returns null if they are invalid. */
 export function toText(bytes) {
   try {
     return decoder.decode(toArray(bytes));
@@ -38,7 +39,7 @@ export function toText(bytes) {
   }
 }
 
-/** Returns the text, with \xNN for each byte that is not UTF-8. */
+/** Decodes bytes as UTF-8, replacing each invalid byte with a \xNN escape. */
 export function lenient(bytes) {
   const escaped = (part) => [...part].map((each) => `\\x${hex(each)}`).join("");
   return toText(bytes) ?? bytes.replace(SEQUENCE, (part) => toText(part) ?? escaped(part));
@@ -49,7 +50,7 @@ const codePoint = (character) => `\\u{${character.codePointAt(0).toString(16)}}`
 const spell = (found, hidden) => (!hidden ? found : hidden === "\r" ? "\\r" : codePoint(hidden));
 export const spelled = (text) => (HIDDEN.test(text) ? text.replace(SHOWN_OR_HIDDEN, spell) : text);
 
-/** Returns a key as one unambiguous line, which `parseName` reads back. */
+/** Formats a key as a single unambiguous line that `parseName` can convert back to the key. */
 export const nameOf = (bytes) => spelled(lenient(bytes.replaceAll("\\", "\\\\")).replace(/[\n\t\r]/g, codePoint));
 
 /** Formats a key for a list, omitting the middle of a long key. */
@@ -74,13 +75,13 @@ export function parseName(text) {
   });
 }
 
-/** Returns the end of the range of all keys with a prefix. */
+/** Returns the range end that covers all keys with the given prefix. */
 export function prefixEnd(prefix) {
   const rest = prefix.replace(/\xff+$/, "");
   return rest ? rest.slice(0, -1) + String.fromCharCode(rest.charCodeAt(rest.length - 1) + 1) : "\0";
 }
 
-/** Returns the address of a page; parameters are bytes or numbers, and are left out if empty. */
+/** Returns the URL fragment for a page. Parameters can be byte strings or numbers, and empty ones are omitted. */
 export function address(page, parameters = {}) {
   const escaped = (value) => String(value).replace(/[^\w./:~-]/g, (each) => `%${hex(each)}`);
   const pairs = Object.entries(parameters).filter(([, value]) => value);

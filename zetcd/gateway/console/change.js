@@ -1,4 +1,4 @@
-// Changes a key unless it was modified since the user saw it, and offers an undo.
+// Writes or deletes a key, provided that it has not changed since the user viewed it, and offers to undo the change.
 
 import { announce, attempt, call, entryOf, get } from "./api.js";
 import { shortName, toText } from "./bytes.js";
@@ -10,7 +10,7 @@ import { changeView, downloadButton } from "./value.js";
 const COMMAND_BYTES_MAX = 2000;
 const NO_LEASE = "0";
 
-/** Shows the outcome of the last change, and stays visible on other pages. */
+/** Shows the result of the most recent change. The notice remains visible when the user switches pages. */
 export const notice = h("div", { role: "status", tabindex: -1 });
 
 function tell(tone, key, text, ...actions) {
@@ -27,12 +27,12 @@ export const failureText = ({ isAmbiguous, isDenied, message }) => {
 export const conflictText = (found) =>
   `Nothing was saved: ${found ? `revision ${number(found.revision)} has written the key` : "the key was deleted"} meanwhile.`;
 
-/** Returns the lease to set when going from one entry to another, or undefined if it is unchanged. */
+/** Returns the lease to set when replacing one entry with another, or undefined if the lease is unchanged. */
 const leaseChange = (from, to) => (from?.lease === to?.lease ? undefined : (to?.lease ?? NO_LEASE));
 
 function transaction(key, seen, value, lease) {
   const target = { key: btoa(key) };
-  // A put without a lease would let the key outlive its owner.
+  // Preserve the existing lease, because a put without one would let the key outlive its owner.
   const put = value !== null && {
     ...target,
     value: btoa(value),
@@ -46,7 +46,10 @@ function transaction(key, seen, value, lease) {
   return call("kv/txn", body, { needsLeader: true });
 }
 
-/** Returns the key's entry if it has the revision of `seen` but another value, as it can after a restore. */
+/**
+ * Returns the key's current entry if it has the same revision as `seen` but a different value. This can happen after a
+ * restore.
+ */
 async function lookalike(key, seen) {
   const found = await call("kv/range", { key: btoa(key), serializable: true }).then(entryOf, (error) => {
     if (error.needsUser) throw error;
@@ -56,9 +59,9 @@ async function lookalike(key, seen) {
 }
 
 /**
- * Writes a value, or deletes the key for null, unless the key differs from the entry `seen` (null: absent).
- * The key keeps its lease, unless `lease` names one that exists, or NO_LEASE.
- * Returns null, or { found } if nothing was saved.
+ * Writes a value, or deletes the key if the value is null, provided that the key still matches `seen` (null if the
+ * key did not exist). The key keeps its lease unless `lease` is the id of an existing lease or NO_LEASE. Returns
+ * null on success, or { found } if a conflict prevented the change.
  */
 export async function change(key, seen, value, { lease = undefined, remark = "", isUndo = false } = {}) {
   const other = seen && (await lookalike(key, seen));
@@ -112,7 +115,7 @@ function quoted(bytes) {
   return `'${text.replaceAll("'", "'\\''")}'`;
 }
 
-/** In a console that only reads, shows how to write the value from a terminal. */
+/** Shows the terminal command that writes the value. Used when the console is read-only. */
 function showCommand(title, key, value, seen, { lease, note }) {
   const kept = seen?.lease && !lease ? "--ignore-lease " : "";
   const flag = lease && lease !== NO_LEASE ? `--lease=${leaseName(lease)} ` : kept;
@@ -128,7 +131,9 @@ function showCommand(title, key, value, seen, { lease, note }) {
   ]);
 }
 
-/** Returns the lease to restore with an old value, and a note if it differs from the current lease. */
+/**
+ * Returns the lease to restore along with an old value, plus a note for the user if it differs from the current lease.
+ */
 async function leasePlan(seen, old) {
   const lease = leaseChange(seen, old);
   if (!lease) return { lease, note: null };

@@ -8,7 +8,7 @@ const HEIGHT = 60;
 // Points are normally 10 s apart. A gap longer than this breaks the line.
 const GAP_SECONDS = 25;
 
-/** Splits a series at its gaps into lists of [x, y] points. */
+/** Splits a series wherever it has a gap, and returns a list of [x, y] points for each segment. */
 function runsOf(series, from, to, highest) {
   const runs = [];
   let previous = -Infinity;
@@ -22,7 +22,7 @@ function runsOf(series, from, to, highest) {
   return runs;
 }
 
-/** Returns a chart of `series`, pairs of time and value, between two times. */
+/** Returns a chart of `series`, a list of [time, value] pairs, over the given time range. */
 export function chart(title, series, { from, to }, write) {
   const values = series.map(([, value]) => value).filter((value) => value !== null);
   const highest = Math.max(0, ...values);

@@ -3,12 +3,13 @@
 import { h } from "./dom.js";
 import { counted } from "./format.js";
 
-// Beyond this many pairs of lines, everything between the first and the last difference counts as changed.
+// If there are more line pairs than this to compare, everything between the first and last difference is treated as
+// changed.
 const PAIRS_MAX = 4_000_000;
 const CONTEXT = 3;
 const LINES_MAX = 2000;
 
-/** Returns the length of the longest common subsequence for each pair of tails. */
+/** Returns a table of longest common subsequence lengths for every pair of suffixes. */
 function commonLengths(old, fresh) {
   const rows = Array.from({ length: old.length + 1 }, () => new Uint16Array(fresh.length + 1));
   for (let i = old.length - 1; i >= 0; i--) {
@@ -19,7 +20,9 @@ function commonLengths(old, fresh) {
   return rows;
 }
 
-/** Returns the changes that turn `before` into `after`: each replaces the lines [from, to) by `lines`. */
+/**
+ * Returns the hunks that transform `before` into `after`. Each hunk replaces the line range [from, to) with `lines`.
+ */
 export function hunks(before, after) {
   const shorter = Math.min(before.length, after.length);
   let head = 0;
@@ -43,7 +46,9 @@ export function hunks(before, after) {
   return found;
 }
 
-/** Returns `base` with the changes of both sides, or null if they concern the same lines. */
+/**
+ * Performs a three-way merge against `base`. Returns null if the two sides have conflicting changes to the same lines.
+ */
 export function merge(base, mine, theirs) {
   const all = [...hunks(base, mine), ...hunks(base, theirs)].sort((a, b) => a.from - b.from);
   const parts = [];
@@ -66,7 +71,7 @@ function unchanged(lines, isFirst, isLast) {
   return [...rows(lines.slice(0, top)), fold, ...rows(lines.slice(top + folded))];
 }
 
-/** Returns the differences, with unchanged lines folded. */
+/** Renders a diff with unchanged lines collapsed. */
 export function diffView(before, after) {
   const found = hunks(before, after);
   if (!found.length) return h("p.soft", "The value is the same.");

@@ -1,4 +1,5 @@
-// Makes every element of the page. Strings become text nodes, with hidden characters spelled out.
+// Helpers that create all of the page's elements. Strings become text nodes, with invisible characters shown as
+// escape sequences.
 
 import { shortName, spelled } from "./bytes.js";
 
@@ -11,7 +12,7 @@ function nodes(children) {
   return present.map((each) => (each instanceof Node ? each : spelled(String(each))));
 }
 
-/** Returns an element: h("a.small", { href }, "text"). The attributes are optional. */
+/** Creates an element, as in h("a.small", { href }, "text"). The attributes object is optional. */
 export function h(selector, ...children) {
   const [tag, ...classes] = selector.split(".");
   const element = SVG.has(tag)
@@ -29,7 +30,7 @@ export function h(selector, ...children) {
 
 export const fill = (element, ...children) => element.replaceChildren(...nodes(children));
 
-/** Like `fill`, but changes only what differs, so that focus and selection survive a poll. */
+/** Like `fill`, but updates only the nodes that differ, so that polling does not disturb focus or selection. */
 export function patch(element, ...children) {
   patchChildren(element, [...h("div", children).childNodes]);
 }
@@ -95,7 +96,7 @@ export function table(caption, headings, numbersFrom, rows) {
   );
 }
 
-/** Formats a key for display, allowing line breaks after its first slashes. */
+/** Formats a key for display, allowing a line break after each of its first few slashes. */
 export function keyName(bytes, write = shortName) {
   const parts = write(bytes).split(/(?<=\/)/);
   return parts.map((part, place) => [part, place < BREAKS_MAX && h("wbr")]);
@@ -104,7 +105,7 @@ export function keyName(bytes, write = shortName) {
 /** Returns a command element whose text is selected on click. */
 export const command = (text) => h("code.command", text);
 
-/** Shows a modal dialog; `build` gets the function that closes it with a result. */
+/** Shows a modal dialog. `build` is passed a function that closes the dialog with a result. */
 export function dialog(title, build) {
   return new Promise((resolve) => {
     const element = h("dialog", { "aria-label": title }, h("h2", title));
@@ -120,7 +121,7 @@ export function dialog(title, build) {
   });
 }
 
-/** Asks for confirmation. The harmless answer has the initial focus. */
+/** Shows a confirmation dialog with the initial focus on the safe option. */
 export const confirmed = (title, content, yes, no = "Cancel", kind = "primary") =>
   dialog(title, (close) => [
     content,
@@ -131,7 +132,10 @@ export const confirmed = (title, content, yes, no = "Cancel", kind = "primary") 
     ),
   ]);
 
-/** A part of a page that loads its content. The old content stays until the newest load finishes. */
+/**
+ * A page section that loads its content asynchronously. The previous content remains visible until the latest load
+ * finishes.
+ */
 export class Region {
   #controller = new AbortController();
 
@@ -145,7 +149,7 @@ export class Region {
     this.#controller.abort();
   }
 
-  /** Shows the result of `read`, which gets a signal that aborts when a newer load begins. */
+  /** Calls `read` and displays the result. `read` is passed a signal that is aborted when a newer load starts. */
   async load(read) {
     this.stop();
     const { signal } = (this.#controller = new AbortController());

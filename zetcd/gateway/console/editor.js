@@ -1,4 +1,4 @@
-// The form that edits a value or creates a key. It merges concurrent changes.
+// The form for editing a value or creating a key. Concurrent changes are merged into the user's edit.
 
 import { announce } from "./api.js";
 import { fromArray, fromText, nameOf, parseName } from "./bytes.js";
@@ -9,18 +9,21 @@ import { number, size } from "./format.js";
 import { allowChanges } from "./session.js";
 import { SHOWN_BYTES_MAX, changeView, isJson, isKubernetes, textOf } from "./value.js";
 
-// The largest allowed value of max-request-bytes.
+// The highest value that max-request-bytes can be set to.
 const FILE_BYTES_MAX = 32 * 1024 * 1024;
 const PREVIEW_MS = 150;
 
-/** The open editors by key, with "" for a new key. They outlive the page that shows them. */
+/** Maps each key to its open editor, using "" for a new key. Editors remain open when the user leaves the page. */
 export const editors = new Map();
 
 addEventListener("beforeunload", (event) => {
   if ([...editors.values()].some((editor) => editor.isChanged)) event.preventDefault();
 });
 
-/** Returns { lines, newline } if a text box, which turns each CR into LF, can hold the value unchanged. */
+/**
+ * Returns { lines, newline } if the value can be edited in a text box without being altered, or null otherwise. Text
+ * boxes convert every CR to LF.
+ */
 function editable(value) {
   const text = value.length <= SHOWN_BYTES_MAX ? textOf(value) : null;
   const newline = text?.includes("\r\n") ? "\r\n" : "\n";
@@ -37,12 +40,15 @@ export class Editor {
   #problem = h("div.stack", { role: "alert" });
   #preview = h("div.stack");
   #save = h("button.primary", "Save");
-  /** The bytes of a chosen file, which replace the text. */
+  /** The contents of the selected file, if any. They are saved instead of the text in the box. */
   #file = null;
   #timer;
   #isSaving = false;
 
-  /** Edits `key`, whose entry is `seen`. Without a key it asks for one that begins with `prefix`. */
+  /**
+   * Creates an editor for `key`, whose last known entry is `seen`. If `key` is empty, the editor prompts for a name,
+   * prefilled with `prefix`.
+   */
   constructor(key, seen, prefix = "") {
     this.key = key;
     this.seen = seen;
@@ -117,7 +123,7 @@ export class Editor {
   }
 
   #say(text, ...more) {
-    // Clear any earlier success message, which would appear above this failure.
+    // Clear any earlier success message so that it does not appear above this error.
     fill(notice);
     fill(this.#problem, h("p.banner.warn", text), more);
   }

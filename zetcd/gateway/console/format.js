@@ -1,4 +1,4 @@
-// Writes numbers, durations and times for people.
+// Formats numbers, durations and times for display.
 
 import { h } from "./dom.js";
 
@@ -29,7 +29,7 @@ export function duration(seconds) {
   return first < 0 ? "0 s" : whole.filter((part, place) => part && place < first + 2).join(" ");
 }
 
-/** Returns a time in seconds since 1970 as local time, with the day unless that is today. */
+/** Formats a Unix timestamp as local time, including the date if it is not today. */
 export function clock(seconds) {
   const date = new Date(seconds * 1000);
   const isToday = date.toDateString() === new Date().toDateString();

@@ -1,4 +1,4 @@
-// One key: its value, and its history with the differences of each change.
+// The detail view for a key, which shows its value and its history with a diff for each change.
 
 import { announce, get, read } from "./api.js";
 import { address, nameOf } from "./bytes.js";
@@ -10,7 +10,7 @@ import { allowChanges, explainer, mayWrite, session } from "./session.js";
 import { SHOWN_BYTES_MAX, changeView, isKubernetes, valueView } from "./value.js";
 
 const PAGE_CHANGES = 20;
-// Time bounds closer than this are shown as a single time.
+// If the earliest and latest possible times of a change are at most this far apart, a single time is shown.
 const EXACT_SECONDS = 10;
 
 const verbOf = (version) => ({ 0: "deleted", 1: "created" })[version] ?? "changed";
@@ -34,7 +34,7 @@ function when({ earliest, latest }) {
   return latest - earliest <= EXACT_SECONDS ? `about ${clock(latest)}` : `${clock(earliest)} to ${clock(latest)}`;
 }
 
-/** Returns the entries before and after a change; before is undefined if it was compacted. */
+/** Returns a key's entries before and after a change. The earlier entry is undefined if it has been compacted. */
 export function entriesAround(key, { revision, version }, compacted, signal) {
   const earlier = () => (revision > compacted ? get(key, revision - 1, signal) : undefined);
   return Promise.all([
@@ -97,7 +97,7 @@ function historyView(key, first, isCurrent) {
     const end = compacted > 0 && h("p.small.soft", `History before revision ${number(compacted)} has been compacted.`);
     patch(list, h("ol", changes.map(item)), more ? button("Show older", loadOlder, "link") : end);
   }
-  // Large values are only read when their change is chosen.
+  // Do not load large values until the user selects the change.
   if (first.changes.slice(0, 2).every(({ bytes }) => bytes <= SHOWN_BYTES_MAX)) choose(first.changes[0]);
   else draw({});
   return h("div.history", list, detail.element);
@@ -129,7 +129,7 @@ function actions(key, entry, revision) {
   );
 }
 
-/** Returns the view of a key at a revision; 0 is the current one. */
+/** Renders a key as of the given revision. Revision 0 means the current revision. */
 export async function keyView(key, revision, signal) {
   const [entry, history] = await Promise.all([
     get(key, revision, signal),

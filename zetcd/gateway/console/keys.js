@@ -1,4 +1,4 @@
-// The Keys page: one level of names on the left, and the chosen key on the right.
+// The Keys page, which lists one level of the key hierarchy on the left and shows the selected key on the right.
 
 import { listen, read } from "./api.js";
 import { askPast, pastBanner } from "./asof.js";
@@ -12,12 +12,13 @@ import { explainer, mayWrite, session } from "./session.js";
 
 const PAGE_NAMES = 100;
 const NAMES_MAX = 2000;
-// A page of only deleted keys is empty. After this many, the user is asked whether to continue.
+// A page that covers only deleted keys comes back empty. After this many empty pages, ask the user whether to
+// continue.
 const EMPTY_PAGES_MAX = 20;
 const TYPING_MS = 150;
 export const SEPARATORS = ["/", ":", ".", "none"];
 
-/** Returns the prefixes that lead to a key or prefix. Leading separators belong to the first name. */
+/** Returns the ancestor prefixes of a key or prefix. Leading separators are treated as part of the first component. */
 function levelsOf(key, separator) {
   const levels = [];
   let at = 0;
@@ -26,14 +27,16 @@ function levelsOf(key, separator) {
   return levels;
 }
 
-/** Converts URL parameters into a location. A key without a prefix is shown under its parent. */
+/**
+ * Converts URL parameters to a location in the key hierarchy. If no prefix is given, the key is shown under its parent.
+ */
 function placeOf({ key = "", in: within, sep = "/", rev, at, upto, find = "", deleted }) {
   const separator = sep === "none" ? "" : (sep[0] ?? "/");
   const withDeleted = deleted === "1";
   const isSearch = Boolean(find) || withDeleted;
   const prefix = within ?? (isSearch ? "" : levelsOf(key, separator).at(-1)) ?? "";
   const revision = /^\d{1,15}$/.test(rev) ? Number(rev) : 0;
-  // Drop the typed time when the revision changes.
+  // Discard the time that the user entered when the revision changes.
   const past = (changes) => (changes && "rev" in changes ? {} : { rev: revision, at, upto });
   const kept = { in: prefix, sep: sep !== "/" && sep, find, deleted: +withDeleted };
   const link = (changes) => address("keys", { ...kept, ...past(changes), ...changes });
@@ -163,12 +166,13 @@ class KeysPage {
   }
 
   #focusKey() {
-    // On a phone the key replaces the list. Elsewhere the user may want the next name.
+    // On a phone, the key view replaces the list. On larger screens, leave the focus in the list so that the user
+    // can move to the next key.
     const isListed = this.list.element.offsetParent && this.list.element.contains(document.activeElement);
     if (!isListed && !document.activeElement.closest("[role=status]")) this.detail.element.querySelector("h2")?.focus();
   }
 
-  /** Descends one level for each separator in the typed text, and then searches. */
+  /** Navigates down one level for each separator in the entered text, then searches for the remainder. */
   #typed() {
     const { prefix, separator, link } = this.place;
     const typed = prefix + parseName(this.search.value);
@@ -202,7 +206,7 @@ class KeysPage {
       if (creator) return [h("h2.key", "New key"), creator.element];
       return key ? keyView(key, revision, signal) : h("p.empty", "Choose a key to see its value and its history.");
     });
-    // An editor that was put back into the page has lost the focus.
+    // Restore the focus, which the editor loses when it is reinserted into the page.
     const isLost = focused.closest(".editor") && document.activeElement === document.body;
     if (isLost && focused instanceof HTMLElement) focused.focus();
   }

@@ -1,7 +1,8 @@
-// Decodes the protobuf in which Kubernetes stores its objects, and writes it as YAML.
+// Decodes Kubernetes objects from their protobuf storage format and renders them as YAML.
 //
-// kubernetes.json maps each type to its fields by number: "name type flags". The types of scalars are
-// s (string), b (bytes), i (integer) and t (boolean). Flags: * a list, { a map, ? left out if empty, < inline.
+// kubernetes.json lists each type's fields by field number, in the form "name type flags". The scalar types are s
+// (string), b (bytes), i (integer) and t (boolean). The flags are * (list), { (map), ? (omitted if empty) and <
+// (inline).
 
 import { lenient } from "./bytes.js";
 
@@ -86,7 +87,7 @@ function yaml(object) {
   });
 }
 
-/** Returns { kind, text } of a value that begins with MAGIC; null if it cannot be decoded. */
+/** Decodes a value that starts with MAGIC. Returns { kind, text }, or null if decoding fails. */
 export async function decodeObject(bytes) {
   try {
     types ??= new Map(Object.entries(await (await fetch("kubernetes.json")).json()));

@@ -1,4 +1,4 @@
-// The Leases page: a list of leases with their remaining time, or one lease with its keys.
+// The Leases page, which lists leases with their remaining TTL or shows a single lease with its keys.
 
 import { attempt, read } from "./api.js";
 import { address, fromBase64, shortName } from "./bytes.js";
@@ -15,7 +15,7 @@ function keyLink(encoded) {
   return h("a.mono", { href: address("keys", { key }) }, shortName(key));
 }
 
-/** Returns an element for each lease, which shows the remaining TTL reported by the leader. */
+/** Returns one element per lease, each showing the remaining TTL that the leader reports. */
 function remainingTimes(leases, signal) {
   const cells = leases.map(() => h("span", "…"));
   const waiting = leases.entries();
@@ -30,7 +30,7 @@ function remainingTimes(leases, signal) {
   return cells;
 }
 
-/** Formats an id as a command argument. A negative id would be mistaken for a flag. */
+/** Formats a lease id as a command-line argument, so that a negative id is not mistaken for a flag. */
 const argument = (id) => leaseName(id).replace("-", "-- -");
 
 async function listView(start, signal) {
@@ -71,7 +71,7 @@ async function leaseView(id, signal) {
       keys.map((key) => h("li", keyLink(key))),
     ),
     hasMore && h("p", "To list all: ", command(`zetcdctl lease timetolive --keys ${argument(id)}`)),
-    // A restricted user may not see all of the lease's keys.
+    // Do not suggest revoking the lease to a restricted user, who might not be able to see all of its keys.
     !session.permissions &&
       h("p", "To revoke it, which deletes its keys for good: ", command(`zetcdctl lease revoke ${argument(id)}`)),
   ];

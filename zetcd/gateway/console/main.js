@@ -1,4 +1,4 @@
-// Draws the header, and shows the page that the address names.
+// Renders the header and routes to the page specified in the URL.
 
 import { credentials, listen } from "./api.js";
 import { parseAddress } from "./bytes.js";
@@ -14,7 +14,8 @@ import { topPage } from "./top.js";
 import { verdictBanner } from "./verdict.js";
 import { watchPage } from "./watch.js";
 
-// A page takes a signal that aborts when the user leaves, and returns its element and `show(parameters)`.
+// Each page factory takes a signal that is aborted when the user leaves the page. It returns the page's element and
+// a `show(parameters)` function.
 const PAGES = new Map([
   ["", { title: "Overview", make: overviewPage }],
   ["keys", { title: "Keys", make: keysPage }],

@@ -9,7 +9,7 @@ import { TONES, stepView } from "./verdict.js";
 
 const POLL_MS = 5000;
 const SOON_MS = 1000;
-// Polling renews a token, so it stops in a tab that nobody uses.
+// Stop polling after the tab has been idle for this long, because each poll renews the auth token.
 const IDLE_MS = 30 * 60_000;
 const EVENTS_SHOWN = 8;
 const ARCHIVE_LATE_SECONDS = 60;
@@ -132,7 +132,7 @@ function chartsView(overview, points) {
   );
 }
 
-/** Returns the CSS class of the space bar, based on the verdict's finding about space. */
+/** Returns the CSS class for the space usage bar, based on any space-related finding in the health verdict. */
 function spaceClass({ findings }) {
   const has = (code) => findings.some((each) => each.code === code);
   return has("alarm-nospace") ? ".bad" : has("space-low") ? ".warn" : "";
@@ -159,10 +159,10 @@ function storeView(overview) {
   );
 }
 
-/** Combines several members' reports about one archive. */
+/** Combines the reports from all members that share one archive. */
 function oneArchive(reports) {
   const all = reports.map((each) => each.archive);
-  // A change is archived as soon as any member has written it.
+  // Use the smallest lag, because a change counts as archived as soon as any member has written it.
   const lags = all.map((each) => each.lag_seconds).filter((each) => each !== null);
   const lag = lags.length ? Math.min(...lags) : null;
   const best = all.find((each) => each.lag_seconds === lag);
@@ -184,7 +184,7 @@ function oneArchive(reports) {
 function archiveView(overview) {
   const reports = overview.details.map(({ id, archive }) => ({ name: label(byId(overview, id) ?? { id }), archive }));
   reports.sort((one, other) => one.name.localeCompare(other.name));
-  // Members that run 0.3.0 report no archive id.
+  // Members running 0.3.0 do not report an archive id.
   const idOf = ({ archive, name }) => archive.id || archive.window_start || name;
   const archiving = reports.filter((each) => each.archive);
   const archives = [...new Set(archiving.map(idOf))].map((id) => archiving.filter((each) => idOf(each) === id));
@@ -234,11 +234,11 @@ function pageView(view) {
   return [top, overview && h("div.stale", bodyView(overview, view))];
 }
 
-/** Asks for the overview, and returns the milliseconds until the next poll. */
+/** Fetches the overview and returns the delay until the next poll, in milliseconds. */
 async function refresh(view, signal) {
   const before = view.overview?.verdict.seen_by;
   const overview = await readOverview(view.points.at(-1)?.[0] ?? 0, signal);
-  // Behind a load balancer, another member with different chart data may answer.
+  // Behind a load balancer, the response may come from another member that has different chart data.
   const isOther = before && overview.verdict.seen_by && before !== overview.verdict.seen_by;
   const points = isOther ? [] : [...view.points, ...overview.points];
   view.set({ overview, failure: null, failures: 0, points: points.filter(([at]) => at > overview.time - 3600) });

@@ -1,4 +1,5 @@
-// The Keys page's search: finds the keys below a prefix that contain a text, optionally including deleted ones.
+// The search feature on the Keys page. Searches under a prefix for key names that contain a given string, optionally
+// including deleted keys.
 
 import { read } from "./api.js";
 import { fromBase64, nameOf, parseName, shortName } from "./bytes.js";
@@ -48,7 +49,7 @@ function endText({ withDeleted }, found, searched) {
   return h("p.small.soft", `Found ${number(found)} among ${counted(searched, "key")}${readable}.${compacted}`);
 }
 
-/** Returns the list at once; it grows while the search runs, until `signal` ends it. */
+/** Returns the result list immediately, and appends matches to it until the search finishes or `signal` is aborted. */
 export function searchView(place, signal) {
   const { prefix, find, withDeleted, revision, link } = place;
   const body = { prefix: btoa(prefix), contains: btoa(find), deleted: withDeleted, revision, limit: PAGE_NAMES };

@@ -1,4 +1,4 @@
-// Knows who is signed in, what the user's roles allow, and whether this tab may change keys.
+// Tracks the signed-in user, that user's permissions, and whether editing is enabled in this tab.
 
 import { announce, attempt, credentials, listen } from "./api.js";
 import { fromBase64, nameOf, prefixEnd } from "./bytes.js";
@@ -7,13 +7,13 @@ import { button, confirmed, dialog, field, fill, form, h, input } from "./dom.js
 const EDITING_IDLE_MS = 15 * 60_000;
 
 export const session = {
-  /** The member's setting: "read" or "edit". */
+  /** The member's console setting, either "read" or "edit". */
   mode: "read",
   isEditing: false,
-  /** Whether authentication is known to be on. */
+  /** Whether authentication is known to be enabled. */
   needsUser: false,
   user: sessionStorage.getItem("user") ?? "",
-  /** The permissions of the user's roles, or null if they are unrestricted or unknown. */
+  /** The permissions granted by the user's roles, or null if they are unrestricted or unknown. */
   permissions: null,
   lastInput: Date.now(),
 };
@@ -32,7 +32,7 @@ export function setEditing(isEditing) {
   announce("session");
 }
 
-/** Returns whether this tab may change keys. A read-only tab asks the user first. */
+/** Returns whether this tab may modify keys. If the tab is read-only, first asks the user whether to enable editing. */
 export async function allowChanges() {
   if (session.isEditing) return true;
   const text = "This tab is read-only. If you allow changes, it becomes read-only again after 15 idle minutes.";
@@ -46,14 +46,14 @@ function setToken(token) {
   sessionStorage.setItem("user", session.user);
 }
 
-/** Forgets a token that the member refuses. */
+/** Discards a token that the member has rejected. */
 export function expire() {
   session.needsUser = true;
   setToken("");
   announce("session");
 }
 
-/** Forgets the token, and everything that the page has read. */
+/** Discards the token and reloads the page to clear any data that it has loaded. */
 export function signOut() {
   session.user = "";
   setToken("");
@@ -83,7 +83,7 @@ function signInForm(close) {
     } catch (error) {
       return fill(problem, signInProblem(error));
     }
-    // Another user must not see what the first one has read.
+    // Reload so that the new user cannot see data that the previous user loaded.
     if (before && before !== session.user) return location.reload();
     await loadPermissions();
     close(true);
@@ -110,7 +110,10 @@ function signInProblem({ message }) {
   return `Not signed in: ${message}`;
 }
 
-/** Reads the user's roles. The page only uses them to hide buttons: the member checks every call. */
+/**
+ * Loads the permissions granted by the user's roles. The console uses them only to hide buttons; the member still
+ * authorizes every request.
+ */
 export async function loadPermissions() {
   const ask = (path, body) => attempt(path, body, { needsLeader: true, seconds: 3 });
   try {
@@ -132,7 +135,7 @@ const permission = ({ permType = "READ", key, range_end: end }) => ({
 
 const covers = ({ key, end }, wanted) => (end ? key <= wanted && (end === "\0" || wanted < end) : key === wanted);
 
-/** Whether the user may write this key, or any key if none is given. */
+/** Returns whether the user may write this key or, if no key is given, at least one key. */
 export const mayWrite = (key) =>
   session.permissions?.some((each) => each.writes && (!key || covers(each, key))) ?? true;
 
@@ -154,7 +157,7 @@ function signInHint(again) {
   return hint;
 }
 
-/** Returns the function that says why `what` could not be read. */
+/** Returns a function that renders a message explaining why `what` could not be loaded. */
 export const explainer = (what) => (error, again) => {
   if (error.isDenied) return h("p.empty", denial());
   if (error.isCompacted) return h("p.empty", "This revision has been compacted.");

@@ -18,7 +18,7 @@ const decoded = (child) => withNumbers(child, (name) => Number(child[name] ?? 0)
 const added = (one, other, sign = 1) => withNumbers(one, (name) => one[name] + sign * other[name]);
 const largest = (children) => children.toSorted((one, other) => sizeOf(other) - sizeOf(one)).slice(0, ROWS);
 
-/** Adds up the pages as `zetcd.api.sizes` does, and keeps only the largest children. */
+/** Sums the result pages in the same way as `zetcd.api.sizes`, retaining only the largest children. */
 async function readSizes({ prefix, separator }, signal, report) {
   const body = { prefix: btoa(prefix), separator: btoa(separator) };
   let [total, count, complete, last] = [decoded({}), 0, [], []];

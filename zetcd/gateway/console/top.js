@@ -1,4 +1,4 @@
-// The Top page: who used the cluster in the last minute, and a suitable limit.
+// The Top page, which shows who has used the cluster in the last minute and suggests a limit.
 
 import { call, listen } from "./api.js";
 import { fromBase64 } from "./bytes.js";
@@ -8,7 +8,7 @@ import { explainer, session } from "./session.js";
 import { stepView } from "./verdict.js";
 
 const POLL_MS = 5000;
-// Polling stops when the user is idle, or it would keep the token valid for ever.
+// Stop polling when the user is idle, because polling would otherwise keep the token valid indefinitely.
 const IDLE_MS = 30 * 60_000;
 const COLUMNS = ["Calls", "Rate", "Received", "Sent", "Watchers", "Backlog", "Behind"];
 const explain = explainer("The load");

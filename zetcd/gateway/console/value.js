@@ -1,4 +1,4 @@
-// Shows a value as a Kubernetes object, JSON, text or hex, and the differences between two values.
+// Renders a value as a Kubernetes object, JSON, text or hex, and renders diffs between two values.
 
 import { hex, lenient, toArray, toText } from "./bytes.js";
 import { diffView } from "./diff.js";
@@ -10,10 +10,10 @@ export const SHOWN_BYTES_MAX = 256 * 1024;
 const HEX_BYTES_MAX = 32 * 1024;
 const INDENT_MAX = 40;
 const ENCRYPTED = "k8s:enc:";
-/** Keys of Secrets that the user has asked to see. */
+/** The keys of the Kubernetes Secrets that the user has chosen to reveal. */
 const uncovered = new Set();
 
-/** Whether a key belongs to Kubernetes. Only the API server may change such keys. */
+/** Returns whether a key belongs to Kubernetes. Only the API server may modify such keys. */
 export const isKubernetes = (key, value = "") =>
   key.startsWith("/registry/") || value.startsWith(MAGIC) || value.startsWith(ENCRYPTED);
 
@@ -25,7 +25,7 @@ export function isJson(text) {
   }
 }
 
-/** Indents JSON by its tokens: parsing would round large numbers, and drop repeated names. */
+/** Indents JSON token by token, because parsing it would round large numbers and drop duplicate keys. */
 function indented(text) {
   let depth = 0;
   const line = () => `\n${"  ".repeat(Math.min(depth, INDENT_MAX))}`;
@@ -52,13 +52,16 @@ function hexDump(bytes) {
   return lines.join("\n");
 }
 
-/** Returns the text of a value, or null if it is binary. */
+/** Returns a value as text, or null if it is binary. */
 export function textOf(value) {
   const text = toText(value);
   return text === null || /(?![\t\n\r])\p{Cc}/u.test(text) ? null : text;
 }
 
-/** Returns the ways to show a value, the best first, and whether it is a Secret. */
+/**
+ * Returns the available display formats for a value in order of preference, and whether the value is a Kubernetes
+ * Secret.
+ */
 async function formsOf(key, value) {
   const object = value.startsWith(MAGIC) ? await decodeObject(value) : null;
   const text = textOf(value);
@@ -111,7 +114,7 @@ export async function valueView(key, value) {
   return covered(key, isSecret, () => show([...forms.keys()][0]));
 }
 
-/** Returns a diff of two values in the best format that shows a difference. A missing value is null. */
+/** Renders a diff of two values, using the most readable format in which they differ. Pass null for a missing value. */
 export async function changeView(key, before, after) {
   const values = [before, after];
   if (values.some((each) => each?.length > SHOWN_BYTES_MAX)) {

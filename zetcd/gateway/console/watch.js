@@ -1,4 +1,4 @@
-// The Watch page: the changes of a key or a prefix as they happen. It keeps no values.
+// The Watch page, which shows live changes to a key or prefix. It does not retain values.
 
 import { CallError, asCallError, credentials, post } from "./api.js";
 import { address, fromBase64, nameOf, parseName, prefixEnd, shortName } from "./bytes.js";
@@ -9,7 +9,7 @@ import { explainer } from "./session.js";
 
 const LINES_MAX = 1000;
 const RETRY_MS = 2000;
-// Above this rate the watch pauses, because nobody could read it and it would load the member.
+// Pause the watch above this rate, because the output would be too fast to read and would put load on the member.
 const FLOOD = { ms: 10_000, events: 1000, bytes: 8 * 1024 * 1024 };
 const KINDS = { all: "Puts and deletions", NODELETE: "Puts", NOPUT: "Deletions" };
 
@@ -80,7 +80,10 @@ function busiest(changes, prefix) {
   );
 }
 
-/** One watch. It has a stream while it runs and the tab is visible, and resumes by revision. */
+/**
+ * A single watch. Its stream is open only while the watch is running and the tab is visible. When reopened, it resumes
+ * from the revision where it left off.
+ */
 class Watch {
   status = h("div.stack", { role: "status" });
   lines = h("ol.lines");
@@ -92,7 +95,7 @@ class Watch {
     this.prefix = prefix;
     const range = key ? { key: btoa(key) } : { key: btoa(prefix || "\0"), range_end: btoa(prefixEnd(prefix)) };
     this.request = { ...range, fragment: true, filters: ["NOPUT", "NODELETE"].filter((each) => each === only) };
-    /** The first revision that was asked for, and the first that is not shown completely. */
+    /** The requested start revision, and the first revision that has not been fully displayed. */
     this.first = this.next = Number(from) || 0;
   }
 
@@ -152,7 +155,7 @@ class Watch {
     if (created) {
       this.next ||= Number(header.revision) + 1;
       this.first ||= this.next;
-      // An interrupted revision is sent again in full.
+      // Remove the lines for a partially received revision, because it will be resent in full.
       while (this.lines.firstChild?.dataset.revision >= this.next) this.lines.firstChild.remove();
       patch(
         this.status,

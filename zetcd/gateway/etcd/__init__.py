@@ -1,43 +1,46 @@
-r"""The etcd v3 API: every call of etcd's clients becomes a request of the gateway's core, and back.
+r"""Implements the etcd v3 API by translating between etcd calls and the gateway's internal messages.
 
 How it works
-    Two things come in: calls from the gRPC transport (`zetcd.gateway.transport.grpc`) and messages of the
-    node. Both are pure data, and so is everything between them. A call is parsed with protobuf,
-    translated into the same requests that the native protocol has, and handed to the gateway's
-    `Service`, which batches, checks and reads for both protocols alike:
+    This package has two inputs: calls from the gRPC transport (`zetcd.gateway.transport.grpc`) and messages from the
+    node's other actors. The inputs and all intermediate values are plain data. Each call is parsed with protobuf,
+    converted to the request type that the native protocol uses, and passed to the gateway's `Service`, which handles
+    batching, validation and reads for both protocols:
 
         bytes ─► Call ─► pb.PutRequest ─► PutRequest ─► Service ─► Propose  ─► raft … apply
         bytes ◄─ answer ◄─ pb.PutResponse ◄─ PutResponse ◄─ replies ◄─ ApplyResults ◄─┘
 
-    All calls in one turn of the event loop form a batch: the writes share one proposal, and the reads one ReadIndex.
+    Calls that arrive in the same event loop iteration are batched. The writes share a single proposal, and the reads
+    share a single ReadIndex.
 
-    Calls of the JSON gateway (`zetcd.gateway.transport.http`) are protobuf by the time they come here. Their tokens
-    say where the answers go; nothing else distinguishes them from calls over gRPC.
+    Calls from the JSON gateway (`zetcd.gateway.transport.http`) have already been converted to protobuf when they reach
+    this package. They differ from gRPC calls only in their tokens, which determine where the responses are sent.
 
 Worked example
-    A client puts "a" = "1". The transport has recognised the header block and yields
-    ``Call(token=7, head(Put), b"\n\x01a\x12\x011")``. `unary` parses the Put and selects the handler for its response.
-    A `Pending` with the token as its id joins the turn's proposal. When the apply actor responds, `replies` finds the
-    `Pending` by its batch. `responses` builds the response, which without prev_kv is only a header with the revision,
-    the term and the ids. Finally, ``transport.answer(7, …)`` ends the call.
+    Suppose a client puts "a" = "1". The transport recognizes the header block and yields
+    ``Call(token=7, head(Put), b"\n\x01a\x12\x011")``. `unary` parses the Put and selects its response handler. A
+    `Pending` whose id is the token is added to the current proposal. When the apply actor responds, `replies` looks up
+    the `Pending` by its batch. `responses` then builds the response. Without prev_kv, this is just a header containing
+    the revision, the term and the ids. Finally, ``transport.answer(7, …)`` completes the call.
 
-Four kinds of call
+The four kinds of calls
     one request         `unary`: most methods; `ranges` for lists of any size
-    a stream            `watch_calls` (one session of the watch actor for each call), `keep_alives`
+    a stream            `watch_calls` (one watch actor session per call), `keep_alives`
     several steps       `recipes`: locks and elections as generators that yield requests and waits
-    none                `local_answers`: health, what is disabled, what is absent
+    no request          `local_answers`: health checks, and disabled or unimplemented methods
 
-What a slow client costs
-    It delays only itself. Unsent messages wait in `outbox`. A watch gets credit only as its events are
-    sent. A list is read only as fast as it is sent. The client's further keep-alives are not read.
+Slow clients
+    A slow client does not delay other clients. Its unsent messages are queued in `outbox`, its watches are granted
+    credit only as events are sent, and its ranges are read only as fast as they can be sent. The gateway also stops
+    reading its keep-alive requests.
 
-When something dies
-    Failures are handled as in the native gateway. Clients' streams stay open when the watch actor restarts. Only
-    streams in the middle of a revision end with UNAVAILABLE, and etcd's clients resume those automatically.
+Failure handling
+    Failures are handled the same way as in the native gateway. Client streams survive a restart of the watch actor
+    unless they are partway through a revision. In that case they are closed with UNAVAILABLE, and etcd clients resume
+    them automatically.
 
 Limits
-    Hash returns the hash of the key history, as HashKV does. As in etcd, RangeStream accepts no sort order. Errors
-    that etcd does not have use zetcd's own texts.
+    Hash returns a hash of the key history, just like HashKV. As in etcd, RangeStream does not support sorting. Errors
+    with no etcd equivalent use zetcd's own messages.
 """
 
 from zetcd.gateway.etcd.gateway import EtcdGateway, EtcdReady, transport_options

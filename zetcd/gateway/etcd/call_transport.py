@@ -1,4 +1,4 @@
-"""One interface for answering calls, whether they arrived over gRPC or as JSON."""
+"""A common interface for responding to gRPC and JSON calls."""
 
 from __future__ import annotations
 
@@ -9,14 +9,14 @@ from zetcd.gateway.transport.http import HTTP_TOKENS
 
 
 class CallTransport(Protocol):
-    """The interface for answering calls. Answering a call that has ended does nothing."""
+    """The interface for responding to calls. Responding to a call that has already finished is a no-op."""
 
     def answer(self, token: int, message: bytes) -> None:
-        """Send a single response message, and end the call with status OK."""
+        """Send a single response message and finish the call with status OK."""
         ...
 
     def finish(self, token: int, status: GrpcStatus = OK) -> None:
-        """End a call with ``status`` after its queued output."""
+        """Finish a call with ``status`` once its queued output has been sent."""
         ...
 
     def send(self, token: int, message: bytes) -> Sent:
@@ -24,11 +24,11 @@ class CallTransport(Protocol):
         ...
 
     def begin_message(self, token: int, length: int) -> Sent:
-        """Begin a message of ``length`` bytes, which `send_part` then supplies."""
+        """Start a message of ``length`` bytes. Use `send_part` to send its contents."""
         ...
 
     def send_part(self, token: int, part: bytes) -> Sent:
-        """Send the next bytes of the current message."""
+        """Send the next chunk of the current message."""
         ...
 
     def send_headers(self, token: int) -> None:
@@ -40,7 +40,7 @@ class CallTransport(Protocol):
         ...
 
     def release(self, token: int) -> None:
-        """Undo `hold`."""
+        """Resume reading from a stream that was paused by `hold`."""
         ...
 
     def queued_bytes(self, token: int) -> int:
@@ -48,16 +48,16 @@ class CallTransport(Protocol):
         ...
 
     def takes_answer(self, token: int, now: float, *, is_small: bool = False) -> bool:
-        """Return whether the client has room for a response of any size. If not, the caller retries shortly."""
+        """Return whether the client can accept a response of any size. If not, the caller should retry shortly."""
         ...
 
     def taken_bytes(self, token: int) -> int:
-        """Return a counter that increases whenever the call's client reads output."""
+        """Return a counter that increases whenever the client reads response data."""
         ...
 
 
 class SplitTransport:
-    """Routes each response to the transport of its call, which the token identifies."""
+    """Routes each response to the gRPC or HTTP transport based on the call token."""
 
     def __init__(self, grpc: CallTransport, http: CallTransport) -> None:
         self._grpc = grpc
@@ -67,7 +67,7 @@ class SplitTransport:
         return self._grpc if token < HTTP_TOKENS else self._http
 
     def answer(self, token: int, message: bytes) -> None:
-        # `_of` is inlined here, because every put takes this path.
+        # `_of` is inlined here for speed, because every put takes this path.
         (self._grpc if token < HTTP_TOKENS else self._http).answer(token, message)
 
     def finish(self, token: int, status: GrpcStatus = OK) -> None:

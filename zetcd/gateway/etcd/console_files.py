@@ -1,4 +1,4 @@
-"""Serves the static files of the console."""
+"""Serves the console's static files."""
 
 from __future__ import annotations
 
@@ -38,7 +38,7 @@ _HEADERS: Final = (
 )
 #: The window-bits value that selects the gzip format in zlib.
 _GZIP: Final = 31
-#: The console's files are read at the start, because a running gateway must not wait for a disk.
+#: The console's files are loaded at startup, because a running gateway must not block on disk I/O.
 _CONTENTS: Final = {
     each.name: each.read_bytes() for each in FOLDER.iterdir() if each.suffix in _TYPES
 }
@@ -53,12 +53,12 @@ class Console:
     """Serves the console's files, and compresses each one when it is first requested."""
 
     def __init__(self, mode: str) -> None:
-        """Serve the page in the mode that the ``console`` setting selects."""
+        """Initialize the console. ``mode`` is the value of the ``console`` setting."""
         self._mode = mode
         self._files: dict[str, _File] = {}
 
     def answer(self, request: Request) -> HttpAnswer:
-        """Answer a request for ``/console`` or a path below it."""
+        """Handle a request for ``/console`` or any path under it."""
         if request.method not in ("GET", "HEAD"):
             return text_error(405, "Method Not Allowed\n", (("Allow", "GET, HEAD"),))
         if request.path == CONSOLE_PATH:

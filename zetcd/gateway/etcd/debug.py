@@ -1,8 +1,8 @@
 """Serves ``/debug``, including ``/debug/pprof`` if ``enable-pprof`` is set. This module does no I/O.
 
-``/debug/vars`` returns one JSON object, like Go's expvar, and uses etcd's variable names where they apply.
-``/debug/pprof`` exists for tools that expect it. zetcd is not a Go program, so only ``cmdline`` is served, and each
-profile is refused with advice on an alternative.
+``/debug/vars`` returns a single JSON object, like Go's expvar, and uses etcd's variable names where applicable.
+``/debug/pprof`` is provided for tools that expect it. Since zetcd is not a Go program, only ``cmdline`` works. Profile
+requests return an error that suggests an alternative.
 """
 
 from __future__ import annotations
@@ -21,7 +21,7 @@ from zetcd.messages.node import Figure, LeaderInfo, Role
 VARS: Final = "/debug/vars"
 _PPROF: Final = "/debug/pprof"
 _CMDLINE: Final = f"{_PPROF}/cmdline"
-#: The Go profiles that tools request.
+#: Names of the Go profiles that tools may request.
 _PROFILES: Final = (
     *("allocs", "block", "goroutine", "heap", "mutex", "profile"),
     *("symbol", "threadcreate", "trace"),
@@ -59,7 +59,7 @@ def _sum(samples: Iterable[Figure], name: str) -> int:
 def vars_answer(
     process: Process, member_id: int, info: LeaderInfo, samples: Sequence[Figure]
 ) -> HttpAnswer:
-    """Return the ``/debug/vars`` response. ``samples`` holds the metrics of all of the member's processes."""
+    """Build the ``/debug/vars`` response. ``samples`` contains the metrics from all of the member's processes."""
     memory = {
         each.labels[0]: int(each.value)
         for each in samples
@@ -72,7 +72,7 @@ def vars_answer(
     variables = {
         "cmdline": process.command_line,
         "file_descriptor_limit": _sum(samples, "os_fd_limit"),
-        # This is Go's name for memory obtained from the system. It covers all processes of the member.
+        # "Sys" is Go's name for memory obtained from the OS. Here it is the total across the member's processes.
         "memstats": {"Sys": _sum(samples, "process_resident_memory_bytes"), "ByActor": memory},
         "raft.status": {
             "id": f"{member_id:x}",
@@ -92,13 +92,13 @@ def vars_answer(
 
 
 def pprof_answer(path: str, process: Process) -> HttpAnswer:
-    """Answer a request for a profile."""
+    """Handle a pprof request."""
     if path == _CMDLINE:
         return HttpAnswer(200, TEXT, "\0".join(process.command_line).encode(), NO_SNIFF)
     text = (
-        "zetcd is not a Go program and has no Go profiles. `zetcd status` lists the processes of a "
-        "member;\n"
-        f"of this gateway, for example: py-spy record --pid {process.pid} --output profile.svg\n"
+        "zetcd is not a Go program, so Go profiles are not available. Run `zetcd status` to list a "
+        "member's processes.\n"
+        f"To profile this gateway, try: py-spy record --pid {process.pid} --output profile.svg\n"
     )
     if path.rstrip("/") == _PPROF:
         return HttpAnswer(200, TEXT, f"{_CMDLINE}\n{VARS}\n\n{text}".encode(), NO_SNIFF)

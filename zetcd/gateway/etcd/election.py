@@ -1,4 +1,7 @@
-"""Serves v3election. Campaigns queue like locks, and the first key in the queue holds the leader's value."""
+"""Implements the v3election service.
+
+Candidates are queued the same way as lock waiters. The first key in the queue contains the leader's value.
+"""
 
 from __future__ import annotations
 
@@ -51,7 +54,7 @@ def proclaim(request: pb.ProclaimRequest, responses: Responses, _context: Recipe
 
 
 def resign(request: pb.ResignRequest, responses: Responses, _context: RecipeContext) -> Steps:
-    """Give up the leadership of an election."""
+    """Resign as the leader of an election."""
     if not request.HasField("leader"):
         raise LeaderFieldMissing
     leader = request.leader
@@ -75,14 +78,15 @@ def leader(request: pb.LeaderRequest, responses: Responses, _context: RecipeCont
 
 
 def observe(request: pb.LeaderRequest, responses: Responses, _context: RecipeContext) -> Steps:
-    """Stream the leader, and each change of leader or value, until the client leaves."""
+    """Stream the current leader and every later change of leader or value, until the call is closed."""
     prefix = request.name + b"/"
     while True:
         response = cast(RangeResponse, (yield oldest_request(prefix)))
         header = response.header
         if response.kvs:
             kv = response.kvs[0]
-            # Create the watcher first, so that a client at its watch limit is refused before any response.
+            # Create the watcher first, so that a client that has reached its watch limit is rejected before any
+            # response is sent.
             watch = WatchCreateRequest(STREAM, kv.key, start_revision=header.revision + 1)
             yield Await(watch, until_created=True)
         else:
@@ -102,14 +106,14 @@ def _first_put(prefix: bytes, revision: int) -> Generator[Step, Outcome, tuple[K
         filters=(WatchFilter.NODELETE,),
     )
     events = cast(tuple[Event, ...], (yield Await(watch)))
-    # Use the first event. If that key has since been deleted, its next event will show it.
+    # Use the first event. If its key has since been deleted, a later event will report the deletion.
     return events[0].kv, events[0].kv.mod_revision
 
 
 def _observe_one(
     responses: Responses, header: ResponseHeader, kv: KeyValue
 ) -> Generator[Step, Outcome, None]:
-    """Stream every value of one leader, until its key is deleted."""
+    """Stream a leader's value updates until its key is deleted."""
     revision = max(header.revision, kv.mod_revision) + 1
     while True:
         watch = WatchCreateRequest(STREAM, kv.key, start_revision=revision)

@@ -1,7 +1,7 @@
 """The HTTP endpoints for version, health, readiness, metrics and variables.
 
-The bodies, statuses and names match etcd's, because orchestrators and dashboards depend on them. A check that reads
-from the store is a generator. It yields the read request, and receives the read's error or None.
+Response bodies, status codes and check names match etcd's, because orchestrators and dashboards depend on them. Checks
+that read from the store are generators that yield a read request and are sent back an error, or None on success.
 """
 
 from __future__ import annotations
@@ -34,14 +34,14 @@ from zetcd.telemetry.metrics import CONTENT_TYPE, exposition
 _PROBE_KEY: Final = b"health"
 _METRICS: Final = "/metrics"
 _VERDICT: Final = "/health/cluster"
-#: The only /readyz check that etcd lacks. It appears in the output only when it fails.
+#: The only /readyz check that does not exist in etcd. It appears in the output only when it fails.
 _STANDBY: Final = "standby"
 
 Probe = Generator[RangeRequest, ZetcdError | None, HttpAnswer]
 _Reading = Generator[RangeRequest, ZetcdError | None, str]
 
 
-# --- livez and readyz checks; each returns the reason for failure, or ""----------------------------
+# --- livez and readyz checks; each returns a failure reason, or "" on success -----------------------
 
 
 def _obstacle(member: Probed, need: Need) -> _Reading:
@@ -51,10 +51,11 @@ def _obstacle(member: Probed, need: Need) -> _Reading:
 
 
 def _read(member: Probed, need: Need) -> _Reading:
-    """Check that a key can be read. If the member cannot serve now, the check fails at once instead of waiting."""
+    """Check that a key can be read. Fail immediately if the member is currently unable to serve requests."""
     if reason := (yield from _obstacle(member, need)):
         return reason
-    # A slow log entry stalls all members at once. If probes waited for it, all members would be restarted.
+    # A slow log entry stalls all members at once. If health probes waited for that entry, every member would be
+    # restarted.
     serializable = need is not Need.QUORUM_NOW or member.is_apply_busy
     error = yield RangeRequest(_PROBE_KEY, limit=1, keys_only=True, serializable=serializable)
     return "" if error is None else error.text
@@ -72,7 +73,7 @@ def _is_no_standby(member: Probed) -> _Reading:
 
 _Check = Callable[[Probed], _Reading]
 _CHECKS: Final[Mapping[str, Mapping[str, _Check]]] = {
-    # A member that is catching up counts as alive, because a restart would only make it start over.
+    # A member that is catching up is considered alive, because restarting it would only lose its progress.
     "livez": {"serializable_read": lambda member: _read(member, Need.STATUS)},
     "readyz": {
         "data_corruption": _is_uncorrupted,
@@ -92,7 +93,7 @@ _MONITORING: Final = frozenset(
         _METRICS,
     }
 )
-#: Paths that accept any HTTP method, as the Prometheus and Go handlers in etcd do.
+#: Paths that accept any HTTP method, matching the behavior of etcd's Prometheus and pprof handlers.
 _ANY_METHOD: Final = PPROF_PATHS | {_METRICS}
 
 
@@ -128,7 +129,7 @@ def check_answer(
 
 
 def health_answer(request: Request, member: Probed, metrics: HealthMetrics) -> Probe:
-    """Report whether this member is healthy: it has no alarm, knows a leader, and completes a read."""
+    """Report whether this member is healthy, meaning that it has no alarms, has a leader and can serve a read."""
     reason = yield from _health_problem(request, member)
     body = msgspec.json.encode({"health": "false" if reason else "true", "reason": reason})
     if reason:
@@ -155,13 +156,13 @@ def _health_problem(request: Request, member: Probed) -> _Reading:
 
 
 def _verdict_answer(node: NodeFigures) -> HttpAnswer:
-    """Return the cluster's health verdict, with HTTP status 200 if writes work and 503 otherwise."""
+    """Return the cluster's health verdict, with HTTP status 200 if it can accept writes and 503 otherwise."""
     writes = msgspec.json.decode(node.verdict, type=Verdict).writes
     return HttpAnswer(200 if writes is Writes.WORK else 503, JSON, node.verdict + b"\n", NO_SNIFF)
 
 
 class Endpoints:
-    """Serves the HTTP endpoints, and receives the results of their health-check reads."""
+    """Serves the HTTP endpoints and handles the results of the reads issued by health checks."""
 
     def __init__(
         self,
@@ -178,10 +179,10 @@ class Endpoints:
         self._member = member
         self._server_version = server_version
         self._storage_version = storage_version
-        #: Probes that wait for a read, by the read's request id.
+        #: Probes that are waiting for a read to complete, keyed by the read's request id.
         self._waiting: dict[int, tuple[int, Probe]] = {}
         self._request_ids: dict[int, int] = {}
-        #: Requests that wait for the supervisor's metrics, each with its deadline and its response builder.
+        #: The deadline and response builder for each request that is waiting for metrics from the supervisor.
         self._scrapes: dict[int, tuple[float, Callable[[NodeFigures], HttpAnswer]]] = {}
         self.metrics = HealthMetrics()
 
@@ -226,7 +227,7 @@ class Endpoints:
         return check_answer(request, kind, names, self._member, self.metrics)
 
     def _resume_probe(self, token: int, probe: Probe, error: ZetcdError | None) -> None:
-        """Run a health probe until it needs a read or finishes."""
+        """Run a health probe until it issues a read or finishes."""
         try:
             request = next(probe) if error is None else probe.send(error)
         except StopIteration as end:
@@ -241,14 +242,14 @@ class Endpoints:
         self._member.read(request_id, request, self)
 
     def leader_lost(self) -> None:
-        """Fail the linearizable reads of waiting probes, so that the probes report the missing leader."""
+        """Fail any linearizable reads that probes are waiting on, so that the probes report the loss of the leader."""
         for request_id in list(self._waiting):
             pending = self._replies.find(request_id)
             if pending is not None and not cast(RangeRequest, pending.request).serializable:
                 self._replies.fail(pending, NoLeader())
 
     def apply_became_busy(self) -> None:
-        """Report success for the probes that are blocked by a slow log entry. New probes do not wait for it either."""
+        """Report success for probes that are blocked by a slow log entry. New probes do not wait for it either."""
         for request_id in list(self._waiting):
             pending = self._replies.find(request_id)
             if pending is not None and not cast(RangeRequest, pending.request).serializable:
@@ -256,7 +257,7 @@ class Endpoints:
                 self._resume(pending, None)
 
     def close(self, token: int) -> None:
-        """Forget a request whose client is gone."""
+        """Discard a request whose client has disconnected."""
         self._scrapes.pop(token, None)
         request_id = self._request_ids.pop(token, None)
         if request_id is not None:
@@ -275,33 +276,33 @@ class Endpoints:
         return HttpAnswer(200, CONTENT_TYPE, text)
 
     def node_metrics(self, message: NodeFigures) -> None:
-        """Answer a request for metrics or variables."""
+        """Respond to a pending request for metrics or variables using the supervisor's reply."""
         waiting = self._scrapes.pop(message.request_id, None)
         if waiting is not None:
             _, become = waiting
             self._http.respond(message.request_id, become(message))
 
     def advance(self, now: float) -> None:
-        """Time out the requests that the supervisor has not answered."""
+        """Time out requests that are still waiting for the supervisor."""
         if not self._scrapes:
             return
         for token in [token for token, (until, _) in self._scrapes.items() if until <= now]:
             del self._scrapes[token]
-            self._http.respond(token, text_error(503, "the supervisor does not answer\n"))
+            self._http.respond(token, text_error(503, "the supervisor is not responding\n"))
 
     def wake_at(self) -> float:
         if not self._scrapes:
             return float("inf")
         return min(until for until, _ in self._scrapes.values())
 
-    # --- answers to reads -----------------------------------------------------------------------------
+    # --- read results ---------------------------------------------------------------------------------
 
     def answered(self, pending: Pending, response: Message) -> None:
         self._resume(pending, None)
 
     def part(self, pending: Pending, part: RangeResponse) -> bool:
-        """Never called: a probe reads one key."""
-        raise AssertionError("a probe reads one key")
+        """Never called, because probes only read a single key."""
+        raise AssertionError("unexpected partial response to a single-key probe")
 
     def failed(self, pending: Pending, error: ZetcdError) -> None:
         self._resume(pending, error)

@@ -1,12 +1,12 @@
-"""Dispatches the calls and streams of the etcd API.
+"""Dispatches etcd API calls and streams.
 
-This is the core of an etcd gateway, and has no sockets. It consumes transport events and messages from other
-actors. Responses go to the `Transport`, and `ready` returns the outgoing messages. As in the native gateway,
-`zetcd.gateway.service` processes the requests.
+This module is the core of the etcd gateway and does no socket I/O. It consumes transport events and messages from other
+actors. Responses are written to the `Transport`, and outgoing messages are returned by `ready`. As in the native
+gateway, requests are processed by `zetcd.gateway.service`.
 
 Invariants
-    - No client input raises an exception. The call ends with a status, even after a defect.
-    - Every open call has exactly one owner: a unary request, a watch, keep-alives, a recipe, or the
+    - Client input never causes an unhandled exception. Even a call that triggers a bug finishes with a status.
+    - Every open call has exactly one owner: a unary request, a watch stream, a keep-alive stream, a recipe or the
       health service.
 """
 
@@ -85,21 +85,21 @@ from zetcd.messages.node import (
 )
 from zetcd.telemetry.metrics import sample
 
-#: The metadata value with which a gRPC client requires the member to have a leader.
+#: The metadata key that a gRPC client sets to require that the member has a leader.
 _HAS_LEADER: Final = "hasleader"
 _TXN_PATH: Final = "/etcdserverpb.KV/Txn"
 _PUT_PATH: Final = "/etcdserverpb.KV/Put"
 _SNAPSHOT_PATH: Final = "/etcdserverpb.Maintenance/Snapshot"
-#: Calls above this size count as large. Smaller calls have too few operations to be slow.
+#: Size threshold for large calls. A smaller call cannot contain enough operations to be slow.
 _LARGE_CALL_BYTES: Final = 16 * 1024
-#: The maximum number of queued calls that are started in one turn.
+#: Maximum number of queued calls to start per event loop iteration.
 _WAITING_CALLS_PER_TURN: Final = 512
-#: Bytes by which a gRPC message may exceed the request size limit, as in etcd.
+#: Number of bytes by which a gRPC message may exceed the request size limit. Same as in etcd.
 _MESSAGE_OVERHEAD_BYTES: Final = 512 * 1024
 
 
 class EtcdReady(NamedTuple):
-    """The messages for the node's other actors that were queued since the last `ready`, in order."""
+    """Messages queued for the node's other actors since the last call to `ready`, in order."""
 
     to_raft: list[ToRaft]
     to_apply: list[ToApply]
@@ -108,7 +108,7 @@ class EtcdReady(NamedTuple):
 
 
 def transport_options(options: GatewayOptions) -> TransportOptions:
-    """Derive the transport's limits from the gateway's."""
+    """Derive the transport limits from the gateway options."""
     message_bytes = message_bytes_max(options)
     # The memory limit must allow for a few messages of the maximum size.
     memory_bytes = max(options.limits.request_memory_bytes_max, 4 * message_bytes)
@@ -139,7 +139,7 @@ class EtcdGateway(Gateway):
         http: HttpOptions | None = None,
         handling_clock: Callable[[], float] | None = None,
     ) -> None:
-        """Start without calls or a store. Call durations are measured if a clock is given."""
+        """Initialize the gateway with no store attached. If a clock is given, it is used to time calls."""
         self._options = options = replace(options, encode_key=encoded_kv)
         methods = etcd_methods(handling_clock)
         self.transport = Transport(methods.values(), limits or transport_options(options))
@@ -242,7 +242,7 @@ class EtcdGateway(Gateway):
             HttpRequest: lambda event: self._endpoints.handle(cast(HttpRequest, event)),
         }
 
-    # --- events of the transport ------------------------------------------------------------------
+    # --- transport events -------------------------------------------------------------------------
 
     def step_calls(self, events: Sequence[HttpEvent], now: float) -> None:
         """Handle events from the transports."""
@@ -255,21 +255,21 @@ class EtcdGateway(Gateway):
                 self._fail_call(event.token, error)
 
     def _fail_call(self, token: int, error: Exception) -> None:
-        """End a call whose handler raised an unexpected exception."""
+        """Fail a call whose handler raised an unexpected exception."""
         self._end_call(token, self._options.defects.contain("a call", error))
 
     def _end_slow_call(self, token: int, error: ZetcdError) -> None:
-        """End a call whose client does not read."""
+        """Terminate a call whose client has stopped reading."""
         self.watches.refusals["slow-clients"] += 1
         self._end_call(token, error)
 
     def _end_call(self, token: int, error: ZetcdError) -> None:
-        """End a call of any kind from the server side, and discard its state."""
+        """Terminate any kind of call from the server side and discard its state."""
         self._on_closed(token)
         self._calls.finish(token, status_of(error))
 
     def _on_call(self, call: Call, *, has_waited: bool = False) -> None:
-        """Start a call whose request is complete, or queue it until there is room."""
+        """Start a fully received call, or queue it until the gateway has capacity."""
         has_room = self._replies.pending_count < self._pending_max
         may_wait = not has_room or self._waiting.count or len(call.message) > SMALL_REQUEST_BYTES
         if may_wait and not has_waited and self._hold_back(call, has_room=has_room):
@@ -302,7 +302,7 @@ class EtcdGateway(Gateway):
             self._calls.finish(call.token, status_of(begun_nothing(error)))
 
     def _admit_recipe(self, call: Call) -> None:
-        """Charge a multi-step call against the limits, and raise an error if it exceeds one."""
+        """Count a multi-step call against the limits, and raise an error if any limit is exceeded."""
         counted = self._counted_as[call.head.method](call.message)
         try:
             self.service.limits.admit_call(
@@ -327,7 +327,7 @@ class EtcdGateway(Gateway):
         self._submit(call.token, request, unary.asker, call.head, len(call.message), call.deadline)
 
     def _hold_back(self, call: Call, *, has_room: bool) -> bool:
-        """Queue a call if it must wait. Return False if it can start now."""
+        """Queue a call if it cannot start yet. Return False if it can start immediately."""
         if not self._waiting.must_wait(call, has_room=has_room, class_max=self._class_max()):
             return False
         if self._lacks_leader() and call.head.get(_HAS_LEADER) == "true":
@@ -340,7 +340,7 @@ class EtcdGateway(Gateway):
         return True
 
     def _passes_writes(self, call: Call) -> bool:
-        """Return whether a call may bypass the queue. Reads may do so when writes have filled the gateway."""
+        """Return whether a call may bypass the queue. Reads may do so when the gateway is saturated with writes."""
         method = call.head.method
         if method.path == _PUT_PATH or len(call.message) > _LARGE_CALL_BYTES:
             return False
@@ -358,7 +358,7 @@ class EtcdGateway(Gateway):
             return True
 
     def _class_max(self) -> int:
-        """Return the size class of the largest calls that may begin now."""
+        """Return the largest size class of calls that can currently be started."""
         if self.is_aside:
             return BULKY
         if self.service.is_backed_up:
@@ -380,14 +380,14 @@ class EtcdGateway(Gateway):
                 self._fail_call(call.token, error)
 
     def _read_large_txn(self, message: bytes) -> Message:
-        """Parse a large transaction, and stop early if it is invalid, because it may have a million operations."""
+        """Parse a large transaction, stopping at the first error because it could contain a million operations."""
         check_size(len(message), self._options.request_bytes_max)
         return read_large_txn(message, self._options.txn_ops_max)
 
     def _submit_step(
         self, request_id: int, request: Message, asker: Recipient, credentials: Credentials
     ) -> None:
-        """Submit a request that the gateway created for a call. The usual limits apply."""
+        """Submit a request that the gateway generated on behalf of a call. The usual limits apply."""
         self._submit(request_id, request, asker, credentials, len(encode(request)))
 
     def _lacks_leader(self) -> bool:
@@ -407,7 +407,7 @@ class EtcdGateway(Gateway):
         body_bytes: int = 0,
         deadline: float | None = None,
     ) -> None:
-        """Submit a request to the service. A refusal reaches the recipient like any other error."""
+        """Submit a request to the service. If it is rejected, the recipient is notified as for any other error."""
         timeout = self._options.request_timeout_seconds
         now = self._now
         pending = Pending(
@@ -433,7 +433,7 @@ class EtcdGateway(Gateway):
         return self._keep_alives.call_of(request_id) or self._recipes.call_of(request_id)
 
     def _on_opened(self, event: Opened) -> None:
-        """Begin a client-streaming call."""
+        """Start handling a client-streaming call."""
         self.calls_count += 1
         self._client_versions.count(event.head)
         token = event.token
@@ -457,12 +457,12 @@ class EtcdGateway(Gateway):
             self._keep_alives.open(token, event.head)
 
     def _on_message(self, event: StreamMessage) -> None:
-        # One of these two handlers owns the call, unless the server has ended it.
+        # The call belongs to one of these two handlers, unless the server has already closed it.
         self._watch.message(event.token, event.message)
         self._keep_alives.message(event.token, event.message)
 
     def _on_closed(self, token: int) -> None:
-        """Forget a call that its client has ended. A mutation that was already proposed is not undone."""
+        """Clean up after a call that the client has closed. Writes that were already proposed are not undone."""
         pending = self._replies.find(token)
         if pending is not None:
             self._replies.close(pending)
@@ -481,7 +481,7 @@ class EtcdGateway(Gateway):
             self._keep_alives.writable(token)
             self._recipes.writable(token)
 
-    # --- the node ---------------------------------------------------------------------------------
+    # --- node events ------------------------------------------------------------------------------
 
     def step_node(self, message: Message, now: float) -> None:
         """Handle one message from another actor of this node."""
@@ -504,14 +504,14 @@ class EtcdGateway(Gateway):
             self._endpoints.leader_lost()
 
     def _cut_streams(self) -> None:
-        """End the streams that require a leader."""
+        """Close all streams that require a leader."""
         for token, credentials in self._streams().items():
             head = cast(Head, credentials)
             if head.method.server_streams and head.get(_HAS_LEADER) == "true":
                 self._end_stream(token, NoLeader())
 
     def _streams(self) -> dict[int, Credentials]:
-        """Return the request headers of each long-lived call, by call token."""
+        """Return the request headers of all long-lived calls, keyed by call token."""
         return self._watch.tokens() | self._keep_alives.tokens() | self._recipes.tokens()
 
     def _end_stream(self, token: int, error: ZetcdError) -> None:
@@ -520,7 +520,7 @@ class EtcdGateway(Gateway):
         self._recipes.end(token, error)
 
     def neighbour_started(self, neighbour: ActorRole, now: float) -> None:
-        """Handle the start of a new incarnation of another actor."""
+        """Handle another actor starting or restarting."""
         self._now = now
         super().neighbour_started(neighbour, now)
 
@@ -530,7 +530,7 @@ class EtcdGateway(Gateway):
         return self._outbox.stream_bytes + self.transport.queued_bytes_total
 
     def drain(self, now: float, seconds: float) -> None:
-        """Send GOAWAY. Calls in flight are still served, because etcd's clients do not retry writes."""
+        """Send GOAWAY. In-flight calls are still served, because etcd clients do not retry writes."""
         self.service.stop_awaiting_leader()
         self.transport.drain(now, seconds)
         self.http.drain(now, seconds)
@@ -540,18 +540,21 @@ class EtcdGateway(Gateway):
 
     @property
     def is_idle(self) -> bool:
-        """Whether all calls have been answered and no new call can arrive."""
+        """Whether all calls have completed and no new calls can arrive."""
         if self._replies.pending_count or self._waiting.count or self._outbox.has_jobs:
             return False
         return self.transport.is_drained and self.http.is_drained
 
     def say_goodbye(self) -> None:
-        """End all streams, so that their clients resume them at another member."""
+        """Close all streams so that clients resume them on another member."""
         for token in self._streams():
             self._end_stream(token, Stopped())
 
     def follow_standing(self, now: float) -> None:
-        """Also delay new handshakes while this member redirects clients, so that balancers prefer other members."""
+        """Start or stop redirecting clients to other members.
+
+        While clients are being redirected, new handshakes are delayed so that load balancers prefer other members.
+        """
         super().follow_standing(now)
         self.transport.handshake_delay = HANDSHAKE_DELAY_SECONDS if self.is_aside else 0.0
 
@@ -562,7 +565,7 @@ class EtcdGateway(Gateway):
             self._away.leave(token, cast(Head, credentials), now)
             self._end_stream(token, Stopped())
         for pending in list(self._replies.waiting()):
-            # A negative id marks a step of a multi-step call, which may already have written something.
+            # A negative id means that the request is part of a multi-step call, which may already have written data.
             if pending.request_id >= 0 and can_move(pending):
                 self._turn_away(pending.request_id, cast(Head, pending.credentials))
                 self._replies.fail(pending, error)
@@ -574,16 +577,16 @@ class EtcdGateway(Gateway):
         )
 
     def note_demotion(self, now: float) -> None:
-        """Note that the cluster has just become a standby."""
+        """Record that the cluster has just become a standby."""
         self._away.demoted_at = now
 
     def _turn_away(self, token: int, head: Head) -> None:
         self._away.refuse(token, head, self.standing.why_aside(), self._now)
 
-    # --- once per turn ----------------------------------------------------------------------------
+    # --- once per event loop iteration ------------------------------------------------------------
 
     def ready(self, now: float) -> EtcdReady:
-        """Serve a bounded amount of reads, and return the messages queued since the last call."""
+        """Serve a bounded batch of reads and return the messages queued since the last call."""
         self._now = self._replies.now = now
         if self.service.leader_absence.is_due(now):
             self._cut_streams()
@@ -638,14 +641,14 @@ class EtcdGateway(Gateway):
         )
 
     def refusals(self) -> Counter[str]:
-        """Return how often each limit has ended a call or a connection."""
+        """Return the number of calls and connections terminated by each limit."""
         return super().refusals() + self.transport.refusals + Counter(self.http.refusals)
 
     def limit_reached(self) -> str:
-        """Return the limit that currently refuses all new clients, or "" if there is none."""
+        """Describe the limit that is causing all new clients to be rejected, or return "" if there is none."""
         count = max(self.transport.connection_count, self.http.connection_count)
         is_full = count >= self.transport.options.connections_max
-        return "gateway.connections-max is reached" if is_full else ""
+        return "gateway.connections-max has been reached" if is_full else ""
 
     def facts(self) -> dict[str, int]:
         return self.service.facts() | {

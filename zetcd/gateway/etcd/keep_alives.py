@@ -1,7 +1,9 @@
-"""Serves lease keep-alive streams. A stream can renew any number of leases, and gets responses as the lessor replies.
+"""Serves lease keep-alive streams.
 
-etcd answers keep-alives one at a time. Here, those of all streams are sent to the lessor together once per turn, so
-ten thousand leases cost only a few messages.
+A stream can renew any number of leases. Responses are forwarded as they arrive from the lessor.
+
+etcd processes keep-alives one at a time. zetcd batches the keep-alives from all streams and sends them to the lessor
+once per event loop iteration, so renewing ten thousand leases takes only a few messages.
 """
 
 from __future__ import annotations
@@ -25,17 +27,17 @@ from zetcd.messages.base import Message
 from zetcd.messages.kv import RangeResponse
 from zetcd.messages.lease import LeaseKeepAliveRequest, LeaseKeepAliveResponse
 
-#: The gateway stops reading from a stream that has this many unanswered requests.
+#: The gateway stops reading from a stream once it has this many outstanding requests.
 _WAITING_MAX: Final = 4096
-#: The limit on unanswered requests across all streams, which leaves room for other calls. Even at the limit, each
-#: stream may have one request in flight.
+#: Maximum number of outstanding requests across all streams, chosen to leave capacity for other calls. Each stream may
+#: still have one request in flight when this limit is reached.
 ALL_WAITING_MAX: Final = 8192
-#: The number of buffered requests submitted after each response, so that a paused stream catches up gradually.
+#: Number of buffered requests to submit after each response. This lets a paused stream catch up gradually.
 _READ_AT_ONCE_MAX: Final = 2
 
 
 class Submit(Protocol):
-    """A callback that submits a request with its own request id."""
+    """A callback that submits a request under a separate request id."""
 
     def __call__(
         self,
@@ -45,7 +47,7 @@ class Submit(Protocol):
         credentials: Credentials,
         body_bytes: int,
     ) -> None:
-        """Submit a request. ``asker`` receives the response, immediately if the request is refused."""
+        """Submit a request. The response is delivered to ``asker``, and a rejection is delivered immediately."""
         ...
 
 
@@ -55,7 +57,7 @@ class _KeepAliveCall:
 
     token: int
     credentials: Credentials
-    #: The ids of the unanswered requests.
+    #: Ids of the outstanding requests.
     waiting: dict[int, None] = field(default_factory=dict)
     #: Messages that arrived while the stream was paused. The transport limits their total size.
     unread: deque[bytes] = field(default_factory=deque)
@@ -65,7 +67,7 @@ class _KeepAliveCall:
 
 
 class KeepAlives:
-    """Serves the keep-alive streams of one gateway, and receives the responses to their requests."""
+    """Manages a gateway's keep-alive streams and handles the responses to their requests."""
 
     def __init__(
         self,
@@ -93,7 +95,7 @@ class KeepAlives:
             self._read_on(call)
 
     def _read_on(self, call: _KeepAliveCall) -> None:
-        """Submit buffered requests while there is room for their responses, and pause the stream otherwise."""
+        """Submit buffered requests as long as there is capacity for their responses, and otherwise pause the stream."""
         if call.is_reading:
             return
         call.is_reading = True
@@ -124,20 +126,20 @@ class KeepAlives:
         self._submit(request_id, request, self, call.credentials, len(message))
 
     def half_closed(self, token: int) -> None:
-        """Note that the client has sent its last request. The stream ends after the last response."""
+        """Record that the client has finished sending. The stream will be closed after the last response."""
         call = self._calls.get(token)
         if call is not None:
             call.is_half_closed = True
             self._end_if_done(call)
 
     def close(self, token: int) -> None:
-        """Forget a stream that is over."""
+        """Clean up after a stream has closed."""
         call = self._calls.pop(token, None)
         if call is not None:
             self._forget_requests(call)
 
     def end(self, token: int, status: GrpcStatus) -> None:
-        """End a stream from the server side."""
+        """Close a stream from the server side."""
         call = self._calls.pop(token, None)
         if call is not None:
             self._forget_requests(call)
@@ -161,7 +163,7 @@ class KeepAlives:
         if call.is_half_closed and not call.waiting and not call.unread:
             self.end(call.token, OK)
 
-    # --- answers ------------------------------------------------------------------------------------
+    # --- responses ----------------------------------------------------------------------------------
 
     def answered(self, pending: Pending, response: Message) -> None:
         """Send a keep-alive response. A TTL of 0 means that the lease does not exist."""
@@ -175,11 +177,11 @@ class KeepAlives:
         self._end_if_done(call)
 
     def part(self, pending: Pending, part: RangeResponse) -> bool:
-        """Never called: only ranges come in parts."""
-        raise AssertionError("a keep-alive has no parts")
+        """Never called, because only range responses are split into parts."""
+        raise AssertionError("unexpected partial response to a keep-alive")
 
     def failed(self, pending: Pending, error: ZetcdError) -> None:
-        """End the stream with the error, as etcd does. The client then opens a new one."""
+        """Close the stream with the error, as etcd does. The client will then open a new stream."""
         call = self._by_request.pop(pending.request_id, None)
         if call is not None:
             call.waiting.pop(pending.request_id, None)
@@ -191,5 +193,5 @@ class KeepAlives:
         return 0 if call is None else call.token
 
     def tokens(self) -> dict[int, Credentials]:
-        """Return the streams that are open, each with its credentials."""
+        """Return the credentials of all open streams, keyed by call token."""
         return {token: call.credentials for token, call in self._calls.items()}

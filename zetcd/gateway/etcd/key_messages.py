@@ -1,7 +1,7 @@
-"""Encodes keys, events and transaction operations as protobuf, without I/O.
+"""Encodes keys, events and transaction operations as protobuf. This module does no I/O.
 
-These make up most responses, so they are encoded by hand. Compiled, this takes a quarter of the time that
-protobuf's classes need. The tests compare the two encodings.
+Keys, events and operations make up most responses, so their encoders are handwritten. When compiled, they are four
+times as fast as the protobuf classes. The tests check the two encodings against each other.
 """
 
 from __future__ import annotations
@@ -50,7 +50,7 @@ def encoded_kv(kv: KeyValue) -> bytes:
 
 
 def encoded_kvs(kvs: Iterable[KeyValue]) -> bytes:
-    """Return the field ``kvs`` of a range's response."""
+    """Encode the ``kvs`` field of a range response."""
     return b"".join([kv_field(_KVS, kv) for kv in kvs])
 
 
@@ -67,18 +67,18 @@ def range_end(response: RangeResponse) -> bytes:
 
 
 def put_fields(response: PutResponse) -> bytes:
-    """Return a put's response without its header."""
+    """Encode a put response, excluding the header."""
     return b"" if response.prev_kv is None else kv_field(2, response.prev_kv)
 
 
 def delete_fields(response: DeleteRangeResponse) -> bytes:
-    """Return a deletion's response without its header."""
+    """Encode a delete response, excluding the header."""
     prev_kvs = [kv_field(3, kv) for kv in response.prev_kvs]
     return number_field(2, response.deleted) + b"".join(prev_kvs)
 
 
 def txn_fields(response: TxnResponse) -> bytes:
-    """Return a transaction's response without its header."""
+    """Encode a transaction response, excluding the header."""
     operations = [bytes_field(3, _operation(each)) for each in response.responses]
     return (b"\x10\x01" if response.succeeded else b"") + b"".join(operations)
 
@@ -86,7 +86,7 @@ def txn_fields(response: TxnResponse) -> bytes:
 def _operation(response: ResponseOp) -> bytes:
     """Encode a ResponseOp.
 
-    As in etcd, its header holds only the revision. The header of a nested transaction is empty.
+    As in etcd, an operation's header contains only the revision, and a nested transaction's header is empty.
     """
     if isinstance(response, TxnResponse):
         return bytes_field(4, bytes_field(1, b"") + txn_fields(response))
@@ -99,7 +99,7 @@ def _operation(response: ResponseOp) -> bytes:
 
 
 def encoded_events(events: Iterable[Event]) -> bytes:
-    """Return the field ``events`` of a watch's response."""
+    """Encode the ``events`` field of a watch response."""
     return b"".join([bytes_field(_EVENTS, _event(each)) for each in events])
 
 

@@ -1,7 +1,8 @@
-"""Translates large responses into protobuf, a slice at a time; see `zetcd.gateway.reads.long_lists`.
+"""Encodes large responses as protobuf incrementally. See also `zetcd.gateway.reads.long_lists`.
 
-A gRPC message, and each message within it, begins with its length. So a response is translated twice: first only to
-measure it, then chunk by chunk as its client reads. The gateway never holds its protobuf as a whole.
+gRPC messages and their nested messages are length-prefixed, so each response is encoded twice. The first pass only
+computes the size, and the second produces chunks as the client reads them. The gateway never holds the entire encoded
+response in memory.
 """
 
 from __future__ import annotations
@@ -23,11 +24,11 @@ from zetcd.messages.codec import decoder_of
 from zetcd.messages.kv import DeleteRangeResponse, KeyValue, PutResponse, RangeResponse, TxnResponse
 from zetcd.messages.lease import LeaseLeasesResponse, LeaseTimeToLiveResponse
 
-#: Largest message that etcd's clients take (Go: math.MaxInt32).
+#: Maximum message size that etcd clients accept (math.MaxInt32 in Go).
 MESSAGE_BYTES_MAX: Final = 2**31 - 1
-#: Chunks below this size are joined before they are sent.
+#: Chunks smaller than this are coalesced before being sent.
 _PART_BYTES: Final = 16 * 1024
-#: Tags of ``TxnResponse.responses``, of ``DeleteRangeResponse.prev_kvs``, and of the choices of a ``ResponseOp``.
+#: Protobuf tags for ``TxnResponse.responses``, ``DeleteRangeResponse.prev_kvs`` and the ``ResponseOp`` variants.
 _RESPONSES_TAG: Final = b"\x1a"
 _PREV_KVS_TAG: Final = b"\x1a"
 _OPERATION_TAGS: Final[dict[type[Message], bytes]] = {
@@ -49,7 +50,7 @@ def too_large(size: int) -> GrpcStatus:
 
 
 class LargeResponses:
-    """Sends the large responses of one gateway."""
+    """Sends a gateway's large responses."""
 
     def __init__(self, transport: CallTransport, outbox: Outbox, responses: Responses) -> None:
         self._transport = transport
@@ -57,7 +58,7 @@ class LargeResponses:
         self._responses = responses
 
     def send(self, token: int, response: Message, size: int) -> None:
-        """Answer a call with a response that holds ``size`` bytes."""
+        """Queue a response for sending. ``size`` is the number of bytes it occupies."""
         self._outbox.answer_later(token, self._job(token, response), size)
 
     def _job(self, token: int, response: Message) -> Job:
@@ -81,7 +82,7 @@ class LargeResponses:
 
 
 def _cost_of(chunk: bytes) -> int:
-    """Estimate how many microseconds it took to encode a chunk, which has at most 512 items."""
+    """Estimate the time taken to encode a chunk, in microseconds. A chunk contains at most 512 items."""
     return 10 + min(len(chunk) // 8, 2_000) + len(chunk) // 1_000
 
 
@@ -107,8 +108,8 @@ def _chunks(response: Message, sizes: dict[int, int]) -> Iterator[bytes]:
 def _opening(
     response: RangeResponse | PutResponse | DeleteRangeResponse | TxnResponse, size: int
 ) -> bytes:
-    """Return the bytes that precede the fields of an operation's response, including its header."""
-    # etcd sets the revision of the outermost transaction only.
+    """Encode the tags, lengths and header that precede the other fields of an operation's response."""
+    # etcd does not set the revision on nested transactions.
     revision = 0 if isinstance(response, TxnResponse) else response.header.revision
     header = pb.PutResponse(header=pb.ResponseHeader(revision=revision)).SerializeToString()
     choice = _OPERATION_TAGS[type(response)] + varint(len(header) + size) + header

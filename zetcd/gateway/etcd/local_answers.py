@@ -1,7 +1,7 @@
-"""Calls that are answered immediately: gRPC health checks, and unsupported methods.
+"""Handles the calls that can be completed immediately: gRPC health checks and unsupported methods.
 
-Every method that a client may call is here or in `unary`. An unsupported method returns UNIMPLEMENTED itself, so
-that its whole service does not appear to be missing.
+Every method that a client can call is handled either here or in `unary`. Unsupported methods explicitly return
+UNIMPLEMENTED, so that it does not look as if the whole service is missing.
 """
 
 from __future__ import annotations
@@ -18,7 +18,7 @@ from zetcd.messages.kv import ResponseHeader
 
 
 class LocalCall(NamedTuple):
-    """A call that the gateway answers immediately, together with the context needed to answer it."""
+    """A call that the gateway responds to immediately, and the context needed to build the response."""
 
     transport: CallTransport
     token: int
@@ -58,7 +58,7 @@ def _watch_health(call: LocalCall) -> None:
 
 
 def _list_health(call: LocalCall) -> None:
-    """List the status of every service that `_check_health` knows."""
+    """List the status of every service that `_check_health` recognizes."""
     health_pb2.HealthListRequest.FromString(call.message)
     serving = health_pb2.HealthCheckResponse(status=health_pb2.HealthCheckResponse.SERVING)
     answer = health_pb2.HealthListResponse(statuses={"": serving})

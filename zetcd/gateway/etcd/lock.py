@@ -1,17 +1,19 @@
-"""Serves v3lock, and provides the queue that elections also use. As in etcd, the oldest key wins.
+"""Implements the v3lock service and the wait queue that it shares with elections. As in etcd, the oldest key wins.
 
-A client that wants the lock puts a key that consists of the lock's name and its lease id. The key with the lowest
-create revision owns the lock. Every other client waits for the next older key to be deleted, so releasing a lock
-wakes only one waiter.
+To acquire a lock, a client puts a key made up of the lock name and the client's lease id. The key with the lowest
+create revision owns the lock. Every other client waits for the key just ahead of its own to be deleted, so releasing
+the lock wakes only one waiter.
 
-Calls with the same lease share one key, even on different members, and are unaware of each other.
+Calls that use the same lease share a single key, even if they run on different members. They do not coordinate with
+each other.
 
 Invariants
-    - A call that is abandoned removes the key only while an older key exists. Until then no call can
-      have returned it as the owner's (`leave_queue`).
-    - A call returns a key only after it has seen that key first in the queue. If the key was removed during the wait,
-      the call queues again. If the key was first and is gone, it was unlocked, and the call fails.
-    - Only the client renews a lease that it supplied.
+    - An abandoned call deletes its key only if an older key still exists. In that case, no other call can have returned
+      the key as the lock owner (see `leave_queue`).
+    - A call returns a key only after seeing it at the front of the queue. If the key is deleted before it reaches the
+      front, the call rejoins the queue. If the key is deleted after reaching the front, the lock has been released and
+      the call fails.
+    - The server never renews a lease supplied by the client.
 """
 
 from __future__ import annotations
@@ -45,12 +47,12 @@ from zetcd.messages.kv import (
 from zetcd.messages.lease import LeaseGrantRequest, LeaseGrantResponse, LeaseRevokeRequest
 from zetcd.messages.watch import WatchCreateRequest, WatchFilter
 
-#: The TTL of the lease that is granted for a client that supplies none, as in etcd.
+#: TTL of the lease that is granted when the client does not supply one. Same as in etcd.
 SESSION_TTL_SECONDS: Final = 60
 
 
 class Place(NamedTuple):
-    """A key in the queue of a lock or an election."""
+    """A key in a lock or election queue."""
 
     key: bytes
     lease: LeaseID
@@ -58,12 +60,12 @@ class Place(NamedTuple):
     revision: Revision
     value: bytes
     header: ResponseHeader
-    #: Whether no older key exists.
+    #: Whether this is the oldest key in the queue.
     is_first: bool
 
 
 def prefix_end(prefix: bytes) -> bytes:
-    """Return the range end for all keys that begin with ``prefix``, which must end in a slash."""
+    """Return the range end that matches all keys under ``prefix``. The prefix must end with a slash."""
     return prefix[:-1] + bytes((prefix[-1] + 1,))
 
 
@@ -79,12 +81,12 @@ def oldest_request(prefix: bytes) -> RangeRequest:
 
 
 def is_created_at(key: bytes, revision: Revision) -> Compare:
-    """Return the condition that a key has this create revision; 0 means that it does not exist."""
+    """Build a comparison that tests a key's create revision. Revision 0 means that the key does not exist."""
     return Compare(CompareResult.EQUAL, CompareTarget.CREATE, key, revision)
 
 
 def leave_queue(prefix: bytes, key: bytes, revision: Revision) -> TxnRequest:
-    """Return a transaction that deletes the key created at ``revision``, unless that key is first in the queue."""
+    """Build a transaction that deletes the key created at ``revision``, unless it is at the front of the queue."""
     none_is_older = Compare(
         CompareResult.GREATER, CompareTarget.CREATE, prefix, revision - 1, prefix_end(prefix)
     )
@@ -95,7 +97,7 @@ def leave_queue(prefix: bytes, key: bytes, revision: Revision) -> TxnRequest:
 def replace_value(
     key: bytes, revision: Revision, value: bytes, lease: LeaseID
 ) -> Generator[Step, Outcome, TxnResponse]:
-    """Put ``value`` if the key is still the one created at ``revision``."""
+    """Update the key to ``value`` if its create revision is still ``revision``."""
     txn = TxnRequest((is_created_at(key, revision),), (PutRequest(key, value, lease),))
     return cast(TxnResponse, (yield txn))
 
@@ -103,17 +105,17 @@ def replace_value(
 def acquire(
     name: bytes, value: bytes | None, lease: LeaseID, context: RecipeContext
 ) -> Generator[Step, Outcome, Place]:
-    """Queue a key for ``lease`` under ``name``, and wait until it is first.
+    """Enqueue a key for ``lease`` under ``name`` and wait until it reaches the front of the queue.
 
     If ``value`` is None, an existing key keeps its value.
 
     Raises:
-        MutexSessionExpired: the lease expired or was revoked while the call waited, or the key was unlocked.
+        MutexSessionExpired: the lease expired or was revoked during the wait, or the key was unlocked.
     """
     prefix = name + b"/"
     if not lease:
         lease = cast(LeaseGrantResponse, (yield LeaseGrantRequest(SESSION_TTL_SECONDS))).id
-        # The client does not know this lease, so it can neither renew it nor share its key.
+        # The client is unaware of this lease, so it cannot renew the lease or use the same key in another call.
         context.own_lease, context.undo = lease, LeaseRevokeRequest(lease)
     place = yield from _enqueue(prefix, value or b"", lease)
     while True:
@@ -150,9 +152,9 @@ def _enqueue(prefix: bytes, value: bytes, lease: LeaseID) -> Generator[Step, Out
 def _wait_for_turn(
     prefix: bytes, place: Place, value: bytes | None
 ) -> Generator[Step, Outcome, ResponseHeader | None]:
-    """Wait until the key has ``value`` and is first in the queue.
+    """Set the key to ``value`` if necessary, then wait until it reaches the front of the queue.
 
-    Return the response header from that moment, or None if the key was removed from the queue.
+    Return the header of the response that confirmed the key's position, or None if the key was removed from the queue.
     """
     header = place.header
     if value is not None and value != place.value:
@@ -180,7 +182,10 @@ def _has(response: RangeResponse, place: Place) -> bool:
 
 
 def _wait_for_older(prefix: bytes, revision: Revision) -> Generator[Step, Outcome, Revision]:
-    """Wait until all keys older than ``revision`` are gone. Return the revision of the last deletion seen, or 0."""
+    """Wait for all keys created before ``revision`` to be deleted.
+
+    Return the revision of the last observed deletion, or 0 if there was none.
+    """
     deleted = 0
     youngest_before = RangeRequest(
         prefix,

@@ -1,4 +1,4 @@
-"""The methods served over gRPC and as JSON, taken from the descriptors of their services."""
+"""The methods served over gRPC and JSON, derived from the protobuf service descriptors."""
 
 from __future__ import annotations
 
@@ -14,7 +14,7 @@ from zetcd.gateway.etcd.proto import health_pb2, rpc_pb2, v3election_pb2, v3lock
 from zetcd.gateway.transport.grpc import HandlingTimes, Method, MethodMetrics
 from zetcd.gateway.transport.http import Binding
 
-#: Every method of every service by its path, ``/package.Service/Method``.
+#: Method descriptors for all services, keyed by path (``/package.Service/Method``).
 DESCRIPTORS: Final[Mapping[str, MethodDescriptor]] = {
     f"/{service.full_name}/{method.name}": method
     for module in (rpc_pb2, v3lock_pb2, v3election_pb2, health_pb2, own_services)
@@ -24,7 +24,7 @@ DESCRIPTORS: Final[Mapping[str, MethodDescriptor]] = {
 
 
 def etcd_methods(handling_clock: Callable[[], float] | None = None) -> dict[str, Method]:
-    """Return every method by its path. Call durations are measured if a monotonic clock is given."""
+    """Return all methods, keyed by path. If a monotonic clock is given, it is used to time calls."""
     return {
         path: Method(
             path,
@@ -37,7 +37,7 @@ def etcd_methods(handling_clock: Callable[[], float] | None = None) -> dict[str,
 
 
 def bindings(methods: Mapping[str, Method]) -> dict[str, Binding]:
-    """Map each JSON path to its binding. ``methods`` holds the gRPC methods by path."""
+    """Map each JSON path to its binding. ``methods`` contains the gRPC methods, keyed by path."""
     found: dict[str, Binding] = {}
     for path, json_paths in JSON_PATHS.items():
         types = DESCRIPTORS[path].input_type, DESCRIPTORS[path].output_type

@@ -1,4 +1,4 @@
-"""The metrics that an etcd gateway adds to /metrics: calls by method, bytes, and health checks."""
+"""Metrics that the etcd gateway adds to /metrics: per-method call counts, byte counts and health checks."""
 
 from __future__ import annotations
 
@@ -12,11 +12,11 @@ from zetcd.gateway.transport.grpc import HandlingTimes, Head, Method
 from zetcd.messages.node import Figure
 from zetcd.telemetry.metrics import histogram_sample, sample
 
-#: The maximum number of request heads that are cached before their call counts are summed.
+#: Maximum number of distinct header sets to track before their call counts are merged into the totals.
 _HEADS_MAX: Final = 1_000
-#: The maximum number of distinct client versions that are counted.
+#: Maximum number of distinct client versions to track.
 _VERSIONS_MAX: Final = 32
-#: The maximum length of a client version.
+#: Maximum length of a client version string.
 _VERSION_MAX: Final = 32
 _TYPES = {
     (False, False): "unary",
@@ -41,7 +41,7 @@ def _labels(method: Method) -> tuple[str, str, str]:
 
 
 def call_metrics(methods: Iterable[Method], *, has_zeros: bool = False) -> tuple[Figure, ...]:
-    """Return the call metrics of each method, optionally including every series that is still zero."""
+    """Return the per-method call metrics, optionally including series that are still zero."""
     found: list[Figure] = []
     for method in methods:
         counts, labels = method.metrics, _labels(method)
@@ -76,14 +76,14 @@ def zero_call_metrics(methods: Iterable[Method]) -> tuple[Figure, ...]:
 
 @dataclass(slots=True)
 class _Calls:
-    """The count of calls that share one `Head`."""
+    """Counts the calls that share the same `Head`."""
 
     head: Head
     count: int = 0
 
 
 class ClientVersions:
-    """Counts calls by the version that their clients report."""
+    """Counts calls by reported client version."""
 
     def __init__(self) -> None:
         #: Call counts, keyed by ``id(head)``. Calls with equal headers share one `Head`, so this is cheaper than
@@ -106,7 +106,7 @@ class ClientVersions:
             kind = "stream" if method.client_streams or method.server_streams else "unary"
             version = (calls.head.get("client-api-version") or "unknown")[:_VERSION_MAX]
             if (kind, version) not in self._totals and len(self._totals) >= _VERSIONS_MAX:
-                # Clients can report arbitrary versions, so their number is limited.
+                # Clients can report arbitrary versions, so cap the number of distinct label values.
                 version = "other"
             self._totals[kind, version] = self._totals.get((kind, version), 0) + calls.count
 
@@ -120,13 +120,13 @@ class ClientVersions:
 
 @dataclass(slots=True)
 class HealthMetrics:
-    """The data behind the ``etcd_server_health*`` metrics."""
+    """The counters and results that are exported as the ``etcd_server_health*`` metrics."""
 
     success: int = 0
     failures: int = 0
-    #: The last result of each check, by (kind, name).
+    #: The latest result of each check, keyed by (kind, name).
     last: dict[tuple[str, str], bool] = field(default_factory=dict)
-    #: The number of checks, by (kind, name, outcome).
+    #: Number of checks performed, keyed by (kind, name, outcome).
     counts: dict[tuple[str, str, str], int] = field(default_factory=dict)
 
     def note(self, kind: str, name: str, *, is_good: bool) -> None:
@@ -136,7 +136,7 @@ class HealthMetrics:
 
 
 def health_metrics(health: HealthMetrics) -> tuple[Figure, ...]:
-    """Return the metrics of the health checks."""
+    """Return the health check metrics."""
     return (
         sample("etcd_server_health_success", health.success),
         sample("etcd_server_health_failures", health.failures),
@@ -154,7 +154,7 @@ def health_metrics(health: HealthMetrics) -> tuple[Figure, ...]:
 def identity_metrics(
     server_version: str, member_id: int, *, has_cluster_version: bool
 ) -> tuple[Figure, ...]:
-    """Return the member-wide metrics, which only the gateway that serves /metrics reports."""
+    """Return the member-wide metrics. These are reported only by the gateway that serves /metrics."""
     cluster = (sample("etcd_cluster_version", 1, API_MINOR),) if has_cluster_version else ()
     return (
         sample("etcd_server_version", 1, server_version),

@@ -1,10 +1,10 @@
-"""Queues outgoing messages, in order, until they are translated and their client is ready for them.
+"""Queues outgoing messages in order until they have been encoded and the client is ready to receive them.
 
-The transport refuses a message if its stream's queue is full. A message that takes long to translate is a *job*: it
-advances in short steps, in turn with the jobs of other calls, and only while its client reads.
+The transport rejects a message if the stream's queue is full. A message that is slow to encode is queued as a *job*.
+Jobs run in short steps, interleaved with the jobs of other calls, and only make progress while the client is reading.
 
-Each producer limits how much one call can queue here: watches use credit, and ranges check for room first. The
-total is limited by ending the calls whose clients have gone longest without reading.
+Producers limit how much each call can queue: watches use credit, and ranges check for space before sending. To limit
+the total, the outbox terminates the calls whose clients have gone the longest without reading.
 """
 
 from __future__ import annotations
@@ -20,32 +20,32 @@ from zetcd.gateway.transport.grpc import OK, GrpcStatus, Sent
 #: An incremental task. Each step yields either bytes to send or its approximate cost in microseconds.
 Job = Iterator[bytes | int]
 
-#: The limit on the work of all jobs in one turn.
+#: Total work budget for all jobs per event loop iteration.
 TURN_WORK_MAX: Final = 5_000
-#: The limit on the queued bytes of all streams together.
+#: Maximum number of queued bytes across all streams.
 STREAM_BYTES_MAX: Final = 256 * 1024 * 1024
-#: When the queued large responses exceed this total size, those of stalled clients are dropped.
+#: If queued large responses exceed this total size, responses to stalled clients are dropped.
 ANSWER_BYTES_MAX: Final = 128 * 1024 * 1024
-#: A client counts as stalled after reading nothing for this long.
+#: A client is considered stalled if it has not read anything for this long.
 STALL_SECONDS: Final = 3.0
-#: The memory overhead of a job.
+#: The memory overhead of each queued job, in bytes.
 _JOB_BYTES: Final = 512
 
 
 class _Waiting:
-    """The queued output of one call."""
+    """The output queued for a single call."""
 
     def __init__(self, now: float, *, are_parts: bool, is_answer: bool) -> None:
-        #: Messages and jobs, each with the bytes that it holds.
+        #: Queued messages and jobs, each paired with its size in bytes.
         self.items: deque[tuple[bytes | Job, int]] = deque()
         self.size = 0
-        #: Whether the items are parts of one message whose length was announced.
+        #: Whether the items are parts of a single message whose length prefix has already been sent.
         self.are_parts = are_parts
         #: Whether the items make up one large response.
         self.is_answer = is_answer
-        #: The status that ends the call after the queued items, or None if the call continues.
+        #: The final status to send after the queued items, or None if the call remains open.
         self.status: GrpcStatus | None = None
-        #: When output was last sent, or a job last advanced.
+        #: The last time that output was sent or a job made progress.
         self.moved_at = now
 
 
@@ -54,11 +54,11 @@ def _raise(_token: int, error: Exception) -> None:
 
 
 class Outbox:
-    """Sends messages on streams, and queues those that the transport has no room for.
+    """Sends stream messages, queuing them when the transport's buffer is full.
 
     Invariants:
         - The output of each call is sent in order.
-        - ``_due`` has the calls whose first item is a job.
+        - ``_due`` contains the calls that have a job at the front of their queue.
     """
 
     def __init__(
@@ -69,7 +69,7 @@ class Outbox:
         on_defect: Callable[[int, Exception], None] = _raise,
         on_overflow: Callable[[int, ZetcdError], None] = _raise,
     ) -> None:
-        """Start empty. Both callbacks must end the given call and remove it from this outbox."""
+        """Create an empty outbox. Both callbacks must terminate the given call and remove it from the outbox."""
         self.transport = transport
         self._stream_bytes_max = stream_bytes_max
         self._waiting: dict[int, _Waiting] = {}
@@ -90,17 +90,17 @@ class Outbox:
         return 0 if waiting is None else waiting.size
 
     def send(self, token: int, message: bytes) -> None:
-        """Send a message, or queue it if the transport is full."""
+        """Send a message, or queue it if the transport's buffer is full."""
         if token in self._waiting or self.transport.send(token, message) is Sent.FULL:
             self._keep(self._waiting_of(token, False, False), message, len(message))
 
     def send_part(self, token: int, part: bytes) -> None:
-        """Send the next part of the current message, or queue it if the transport is full."""
+        """Send the next part of the current message, or queue it if the transport's buffer is full."""
         if token in self._waiting or self.transport.send_part(token, part) is Sent.FULL:
             self._keep(self._waiting_of(token, True, False), part, len(part))
 
     def send_later(self, token: int, job: Job, size: int) -> None:
-        """Queue a job that produces messages. ``size`` is the memory that the job holds."""
+        """Queue a job that produces messages. ``size`` is the job's memory usage."""
         self._keep_job(token, self._waiting_of(token, False, False), job, size)
 
     def answer_later(self, token: int, job: Job, size: int) -> None:
@@ -131,7 +131,7 @@ class Outbox:
             self.stream_bytes += size
 
     def finish(self, token: int, status: GrpcStatus = OK) -> None:
-        """End a call after its queued output has been sent."""
+        """Finish a call once its queued output has been sent."""
         waiting = self._waiting.get(token)
         if waiting is None:
             self.transport.finish(token, status)
@@ -139,7 +139,7 @@ class Outbox:
             waiting.status = status
 
     def send_waiting(self, token: int) -> bool:
-        """Send as much queued output as fits, and return whether the queue is now empty."""
+        """Send as much queued output as the transport will accept, and return whether the queue is now empty."""
         waiting = self._waiting.get(token)
         if waiting is None:
             return True
@@ -166,10 +166,10 @@ class Outbox:
             self._count(waiting, -waiting.size)
             self._due.pop(token, None)
 
-    # --- once per turn ----------------------------------------------------------------------------
+    # --- once per event loop iteration ------------------------------------------------------------
 
     def advance(self, now: float) -> list[int]:
-        """Run jobs for one turn, and return the calls whose queues are now empty."""
+        """Run jobs for one event loop iteration, and return the calls whose queues have been emptied."""
         self._now = now
         emptied: list[int] = []
         work = 0
@@ -203,7 +203,7 @@ class Outbox:
         return 1
 
     def _shed(self, now: float) -> None:
-        """End the calls whose clients have been stalled longest, until a quarter of the outbox is free."""
+        """Terminate calls, longest stalled first, until a quarter of the outbox's capacity is free."""
         is_over = self.stream_bytes > self._stream_bytes_max
         for moved_at, token in sorted([(each.moved_at, t) for t, each in self._waiting.items()]):
             waiting = self._waiting.get(token)
@@ -216,12 +216,12 @@ class Outbox:
                 limit = self._stream_bytes_max
                 must_end = is_over and self.stream_bytes > limit * 3 // 4
             if must_end:
-                detail = f"{waiting.size} bytes are queued for this call, and the limit for all calls is {limit}"
+                detail = f"{waiting.size} bytes are queued for this call; the combined limit for all calls is {limit}"
                 self._on_overflow(token, ClientTooSlow(detail))
 
     @property
     def has_jobs(self) -> bool:
-        """Whether `advance` has something to do."""
+        """Whether any jobs are ready for `advance` to run."""
         return bool(self._due)
 
     @property

@@ -1,8 +1,8 @@
-"""Builds the protobuf descriptors of the ``zetcdpb.*`` services, which hold the calls that etcd lacks.
+"""Builds the protobuf descriptors for the ``zetcdpb.*`` services, which provide the zetcd-specific calls.
 
-The description is derived from the table of calls and the structs, so there is one definition. It is written
-by hand, because the library's module for that would cost each gateway a megabyte.
-`protocol/zetcdpb.proto` is generated from it.
+The descriptors are derived from the call table and the message structs, so there is a single source of truth. They are
+serialized by hand, because importing the protobuf library's module for this would add a megabyte to each gateway.
+`protocol/zetcdpb.proto` is generated from the descriptors.
 """
 
 from __future__ import annotations
@@ -22,7 +22,7 @@ _PACKAGE: Final = "zetcdpb"
 _ROWS: Final = tuple([row for row in CALLS.values() if row.grpc_path.startswith(f"/{_PACKAGE}.")])
 #: etcd's message types, some of which (such as the header) are reused by zetcd's own calls.
 _OF_ETCD: Final = rpc_pb2.DESCRIPTOR.message_types_by_name
-#: The protobuf type of each scalar type. Unlisted scalars are integers.
+#: Maps Python scalar types to protobuf types. Any scalar not listed here is an integer.
 _SCALARS: Final[dict[object, int]] = {
     bool: FieldDescriptor.TYPE_BOOL,
     bytes: FieldDescriptor.TYPE_BYTES,
@@ -31,7 +31,7 @@ _SCALARS: Final[dict[object, int]] = {
 
 
 def own_structs() -> list[type[Message]]:
-    """Return the requests and responses of the services, and then the structs within them."""
+    """Return the services' request and response types, followed by the struct types nested in them."""
     found = [kind for row in _ROWS for kind in (row.request, row.response)]
     for kind in found:  # The list grows during the loop, so nested structs are visited too.
         for hint in [each.hint for each in fields_of(kind)]:

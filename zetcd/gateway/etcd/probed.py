@@ -1,4 +1,4 @@
-"""Gives the HTTP endpoints access to the member's state, its metrics, and reads for health probes."""
+"""Lets the HTTP endpoints query the member's state and metrics, and perform reads for health probes."""
 
 from __future__ import annotations
 
@@ -17,7 +17,7 @@ from zetcd.messages.cluster import AlarmType
 from zetcd.messages.kv import RangeRequest
 from zetcd.messages.node import Figure, FiguresRequest
 
-#: How long a request for metrics waits for the supervisor.
+#: Timeout for fetching metrics from the supervisor.
 _METRICS_SECONDS: Final = 2.0
 
 
@@ -44,12 +44,12 @@ class Probed:
 
     @property
     def has_cluster_version(self) -> bool:
-        """Whether the cluster has agreed on its version, which happens when it first has a leader."""
+        """Whether the cluster's version has been decided. This happens when the first leader is elected."""
         return self._service.has_leader or self._service.has_applied()
 
     @property
     def is_apply_busy(self) -> bool:
-        """Whether the apply actor is executing a log entry that takes a long time."""
+        """Whether the apply actor is busy with a slow log entry."""
         return self._service.node.is_apply_busy
 
     def alarms(self) -> tuple[AlarmType, ...]:
@@ -57,7 +57,7 @@ class Probed:
         return self._service.alarms()
 
     def read(self, request_id: int, request: RangeRequest, asker: Recipient) -> None:
-        """Read on behalf of the member itself, with all permissions and even on a learner."""
+        """Perform an internal read, which bypasses permission checks and is allowed even on a learner."""
         timeout = self._options.request_timeout_seconds
         now = self._clock()
         pending = Pending(asker, request_id, request, started=now, deadline=now + timeout)
@@ -65,12 +65,12 @@ class Probed:
         self._service.submit_inside(pending)
 
     def ask_metrics(self, request_id: int) -> float:
-        """Ask the supervisor for the metrics of the whole node, and return the deadline for its answer."""
+        """Request the node-wide metrics from the supervisor, and return the deadline for the response."""
         self._ask(FiguresRequest(request_id))
         return self._clock() + _METRICS_SECONDS
 
     def own_metrics(self) -> tuple[Figure, ...]:
-        """Return the metrics that only one gateway of a member reports."""
+        """Return the metrics that are reported by only one gateway per member."""
         options = self._options
         identity = identity_metrics(
             options.server_version,
@@ -80,5 +80,5 @@ class Probed:
         return (*identity, *self._zero_samples)
 
     def variables(self, samples: Sequence[Figure]) -> HttpAnswer:
-        """Return the answer to ``/debug/vars``."""
+        """Build the ``/debug/vars`` response."""
         return vars_answer(this_process(), self._options.node_id, self._service.info, samples)

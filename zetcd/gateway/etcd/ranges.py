@@ -1,15 +1,15 @@
 """Sends range responses, which may be too large to hold in the gateway's memory.
 
-A gRPC message starts with its length, so a list cannot be sent until its size is known. Lists up to
-`KEPT_BYTES_MAX` are collected and sent whole. A larger list is read twice. The first pass only measures it, and the
-second, at the same revision, sends each part as it is read. A list of any size thus needs memory for only one part
-and one queue.
+gRPC messages are length-prefixed, so a range response cannot be sent until its size is known. Responses up to
+`KEPT_BYTES_MAX` are buffered and sent all at once. Larger ranges are read twice. The first pass only computes the size,
+and the second pass reads at the same revision and sends each part as it goes. As a result, a range of any size only
+needs enough memory for one part and one queue.
 
-A compaction may remove the revision during the second pass. Over gRPC, the message is then padded to its announced
-length, so that the client reaches the error status. HTTP sends its status first, so there the second pass builds
-the whole response, as for a transaction, before anything is sent.
+The revision may be compacted during the second pass. With gRPC, the message is then padded to its declared length so
+that the client can read the error status that follows. With HTTP, the status comes first, so the second pass builds the
+entire response before sending anything, as is done for transactions.
 
-RangeStream does not have this problem, because each part is a separate message.
+RangeStream does not need a second pass, because it sends each part as a separate message.
 """
 
 from __future__ import annotations
@@ -53,19 +53,22 @@ from zetcd.messages.kv import (
     TxnResponse,
 )
 
-#: The size limit of a response that is collected in memory. A larger one is read twice.
+#: Maximum size of a response that is buffered in memory. Larger ranges are read twice.
 KEPT_BYTES_MAX: Final = 4 * 1024 * 1024
-#: The limit on the total size of the responses being collected. Beyond it, further ones are also read twice.
+#: Maximum total size of all buffered responses. Once this is exceeded, smaller ranges are read twice as well.
 ALL_KEPT_BYTES_MAX: Final = 16 * KEPT_BYTES_MAX
-#: Tag of the only field of a RangeStreamResponse.
+#: Protobuf tag of the only field in RangeStreamResponse.
 _RANGE_RESPONSE_TAG: Final = b"\x0a"
-#: The tag and the content of a padding field that RangeResponse does not define.
+#: Tag and contents of the padding field. Its field number is unused in RangeResponse.
 _FILLER_TAG: Final = b"\x7a"
 _ZEROS: Final = bytes(64 * 1024)
 
-_CHANGED: Final = GrpcStatus(Code.INTERNAL, "zetcd: a list changed while it was sent")
+_CHANGED: Final = GrpcStatus(
+    Code.INTERNAL, "zetcd: the range changed while the response was being sent"
+)
 
-#: Submits a request that is read from the local store: (request id, request, asker, credentials).
+#: A callback that submits a read against the local store. Its arguments are (request id, request, recipient,
+#: credentials).
 Resubmit = Callable[[int, Message, Recipient, Credentials], None]
 
 
@@ -74,12 +77,12 @@ class _Collected:
     """The parts of a range response that have been collected so far."""
 
     size: int = 0
-    #: The collected chunks, or None once they exceed the limit. From then on, only their size is counted.
+    #: The buffered chunks, or None if they have exceeded the size limit. After that, only their total size is tracked.
     chunks: list[bytes] | None = field(default_factory=list)
 
 
 class RangeAsker(TakesEncodedRanges):
-    """Answers unary ranges."""
+    """Sends the responses to unary Range calls."""
 
     def __init__(
         self,
@@ -96,11 +99,11 @@ class RangeAsker(TakesEncodedRanges):
         self._traffic = traffic
         self._collected: dict[int, _Collected] = {}
         self._kept_bytes = 0
-        #: The number of ranges that were read twice, which is reported in the gateway's status.
+        #: Number of ranges that were read twice. Reported in the gateway's status.
         self.read_twice_count = 0
 
     def part(self, pending: Pending, part: RangeResponse) -> bool:
-        """Collect a part of the response. If the response is too large to keep, only count the part's size."""
+        """Buffer part of the response. If the response is too large to buffer, only record the part's size."""
         collected = self._collected.setdefault(pending.request_id, _Collected())
         encoded = b"".join(kv_chunks(part))
         collected.size += len(encoded)
@@ -120,7 +123,7 @@ class RangeAsker(TakesEncodedRanges):
         return collected
 
     def answered(self, pending: Pending, response: Message) -> None:
-        """Send the collected response, or start the second pass if it was too large to keep."""
+        """Send the buffered response, or start the second pass if it was too large to buffer."""
         response = cast(RangeResponse, response)
         token = pending.request_id
         collected = self._take_collected(token)
@@ -150,7 +153,7 @@ class RangeAsker(TakesEncodedRanges):
         self._resubmit(token, TxnRequest(success=(again,)), asker, pending.credentials)
 
     def _send_parts(self, pending: Pending, revision: Revision, header: bytes, total: int) -> None:
-        """Send the measured length of the response, then read the range again at ``revision`` to send its keys."""
+        """Send the response's length prefix, then read the range again at ``revision`` and send its keys."""
         token, request = pending.request_id, cast(RangeRequest, pending.request)
         self._transport.begin_message(token, total)
         self._outbox.send_part(token, header)
@@ -169,10 +172,10 @@ class RangeAsker(TakesEncodedRanges):
 
 
 class SecondReading(TakesEncodedRanges):
-    """The second pass over a large range, which sends the keys after their total length has been sent."""
+    """The second pass over a large range. Sends the keys after the length prefix has gone out."""
 
     def __init__(self, outbox: Outbox, left: int) -> None:
-        """Expect exactly ``left`` bytes."""
+        """Prepare to send exactly ``left`` more bytes."""
         self._outbox = outbox
         self._left = left
 
@@ -188,7 +191,7 @@ class SecondReading(TakesEncodedRanges):
         return True
 
     def answered(self, pending: Pending, response: Message) -> None:
-        """Send the last part, if it completes exactly the announced length."""
+        """Send the final part, or fail the call if the total size does not match the length prefix."""
         response = cast(RangeResponse, response)
         end = b"".join([*kv_chunks(response), range_end(response)])
         if self._left == len(end):
@@ -198,19 +201,19 @@ class SecondReading(TakesEncodedRanges):
             self._outbox.finish(pending.request_id, _CHANGED)
 
     def failed(self, pending: Pending, error: ZetcdError) -> None:
-        """End the call with an error, padding the message first so that a gRPC client reaches the status."""
+        """Fail the call. The message is padded first so that a gRPC client can read the status that follows it."""
         token = pending.request_id
-        # Skip the padding after other errors, because the client is not reading or the member cannot wait for it.
+        # Do not pad for other errors, since they mean that the client is not reading or the member cannot wait for it.
         if token < HTTP_TOKENS and isinstance(error, (Compacted, PermissionDenied)):
             self._outbox.answer_later(token, filler(self._left), 0)
         self._outbox.finish(token, status_of(error))
 
 
 def filler(size: int) -> Job:
-    """Yield a padding field of ``size`` bytes, which clients skip. The smallest possible field has two bytes."""
+    """Yield a padding field of ``size`` bytes that clients will ignore. The minimum field size is two bytes."""
     if size < 2:
         return
-    # The length is padded to the width of ``size``, because protobuf allows leading zeros in a varint.
+    # Pad the length field to the width of ``size`` as a varint. Protobuf allows leading zeros in a varint.
     width = len(varint(size))
     left = size - 1 - width
     digits = [left >> 7 * place & 0x7F for place in range(width)]
@@ -220,7 +223,7 @@ def filler(size: int) -> Job:
 
 
 class WholeReading:
-    """Answers a range by reading it as a one-operation transaction, so that nothing is sent until it is complete."""
+    """Reads a range as a single-operation transaction, so that nothing is sent until the response is complete."""
 
     def __init__(
         self,
@@ -229,23 +232,26 @@ class WholeReading:
         responses: Responses,
         send_parts: Callable[[], None],
     ) -> None:
-        """Prepare to answer one call. ``send_parts`` is the fallback if the response does not fit in memory."""
+        """Initialize the handler for one call.
+
+        ``send_parts`` is the fallback if the response does not fit in memory.
+        """
         self._transport = transport
         self._large = LargeResponses(transport, outbox, responses)
         self._send_parts = send_parts
 
     def part(self, pending: Pending, part: RangeResponse) -> bool:
-        """Never called: only ranges come in parts."""
-        raise AssertionError("only ranges come in parts")
+        """Never called, because only range responses are split into parts."""
+        raise AssertionError("unexpected partial response to a transaction")
 
     def answered(self, pending: Pending, response: Message) -> None:
-        """Send the response of the range, under the header of the transaction."""
+        """Send the range response, using the header from the enclosing transaction."""
         whole = cast(TxnResponse, response)
         only = msgspec.structs.replace(whole.responses[0], header=whole.header)
         self._large.send(pending.request_id, only, pending.parts_bytes)
 
     def failed(self, pending: Pending, error: ZetcdError) -> None:
-        """Fall back to sending in parts if memory was short. Otherwise end the call with the error."""
+        """Fall back to sending the response in parts if there was not enough memory. Otherwise, fail the call."""
         if isinstance(error, (LimitReached, RequestTooManyRequests)):
             self._send_parts()
         else:
@@ -253,7 +259,7 @@ class WholeReading:
 
 
 class RangeStreamAsker(TakesEncodedRanges):
-    """Answers RangeStream in parts. Only the last part has the header, ``more`` and ``count``."""
+    """Sends a RangeStream response in parts. Only the final part includes the header, ``more`` and ``count``."""
 
     def __init__(self, outbox: Outbox, responses: Responses, traffic: Traffic) -> None:
         self._traffic = traffic

@@ -1,7 +1,7 @@
-"""Parses each call's request with the protobuf library, and copies its fields into our struct by field number.
+"""Parses requests with the protobuf library and copies them into zetcd structs, matching fields by number.
 
-Malformed input therefore gets the library's errors. For speed, `requests` parses key-value calls by hand. The few
-other calls that need more than a copy are handled below.
+Malformed input is reported with the protobuf library's own errors. For speed, key-value requests have handwritten
+parsers in `requests`. The few other requests that need more than a plain copy are handled below.
 """
 
 from __future__ import annotations
@@ -28,18 +28,18 @@ from zetcd.messages.cluster import DowngradeAction, DowngradeRequest, HealthRequ
 from zetcd.messages.kv import DeleteRangeRequest, PutRequest, RangeRequest, TxnRequest
 
 P = TypeVar("P", bound=ProtoMessage)
-#: Parses the bytes of a call into a request, or raises `DecodeError` or `ZetcdError`.
+#: A function that parses a serialized request. It may raise `DecodeError` or `ZetcdError`.
 Read = Callable[[bytes], Message]
 
 
 def reader(kind: type[P], translate: Callable[[P], Message]) -> Read:
-    """Return a function that parses a protobuf message of type ``kind`` into our request."""
+    """Return a function that parses a protobuf message of type ``kind`` into a zetcd request."""
     parse = kind.FromString
     return lambda data: translate(parse(data))
 
 
 def _copied(kind: type[Message], message: ProtoMessage) -> Message:
-    """Copy a protobuf message into our struct. Fields that protobuf lacks keep their defaults."""
+    """Copy a protobuf message into a zetcd struct. Fields with no protobuf counterpart keep their defaults."""
     values = {
         field.name: convert(getattr(message, name))
         for field, name, convert in _conversions(kind, message.DESCRIPTOR)
@@ -52,7 +52,7 @@ def _copied(kind: type[Message], message: ProtoMessage) -> Message:
 def _conversions(
     kind: type[Message], descriptor: Descriptor
 ) -> list[tuple[Field, str, Callable[..., object]]]:
-    """Return each copied field with its protobuf name and its conversion function."""
+    """Return the fields to copy, each with its protobuf name and conversion function."""
     conversions = []
     for field in fields_of(kind):
         if field.number:
@@ -90,7 +90,7 @@ def _change_password(message: pb.AuthUserChangePasswordRequest) -> UserChangePas
     try:
         password_hash = b64decode(message.hashedPassword, validate=True)
     except ValueError:
-        raise InvalidArgument("hashedPassword is not base64") from None
+        raise InvalidArgument("hashedPassword is not valid base64") from None
     return UserChangePasswordRequest(message.name, password_hash=password_hash)
 
 

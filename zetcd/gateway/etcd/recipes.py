@@ -1,17 +1,18 @@
 """Runs multi-step calls, such as the locks and elections that the server manages for a client.
 
-A recipe is a generator that yields its next step and is sent that step's result.
+A recipe is a generator that yields one step at a time and receives the result of each.
 
-    yield PutRequest(…)          → the response; an error is raised where it was yielded
-    yield Await(request)         → the events of the next response of such a watch
-    yield Emit(message)          → None; sends a message of a stream, continues when there is room
-    return message               ends the call with its only message; None: without one
+    yield PutRequest(…)          → the response; errors are raised at the yield
+    yield Await(request)         → the events in the watch's next response
+    yield Emit(message)          → None; sends a stream message and resumes when the queue has space
+    return message               finishes the call with this response, or with no response if None
 
 Invariants
-    - A recipe waits for one thing at a time.
-    - From its first `Await` to its end it is one watcher of its client, for limits and for permissions.
-    - When its call ends before the recipe does (cancelled, failed), ``undo`` is proposed, once.
-      If a write of the recipe is under way then, the recipe first gets its outcome, and may change ``undo``.
+    - A recipe waits on only one step at a time.
+    - From its first `Await` until it finishes, a recipe counts as one of the client's watchers for the purposes of
+      limits and permissions.
+    - If the call is canceled or fails before the recipe finishes, ``undo`` is proposed once. If the recipe has a write
+      in flight at that point, it first receives the write's result and may update ``undo``.
 """
 
 from __future__ import annotations
@@ -41,12 +42,13 @@ from zetcd.messages.lease import LeaseKeepAliveRequest, LeaseKeepAliveResponse
 from zetcd.messages.watch import WatchCreateRequest
 
 _decode_events: Final = decoder_of(tuple[Event, ...]).decode
-#: A lease is renewed after this fraction of its TTL, as in etcd.
+#: A lease is renewed once this fraction of its TTL has elapsed, as in etcd.
 _RENEW_SHARE: Final = 1 / 3
-#: An unanswered renewal is retried after this time.
+#: Delay before retrying a renewal that received no response.
 _RENEW_RETRY_SECONDS: Final = 1.0
 _RENEWALS_PER_TURN_MAX: Final = 1_000
-#: The size limit of the TTL cache. The entry of a lock that is acquired immediately is never read or removed.
+#: Maximum size of the TTL cache. A limit is needed because the entry for a lock that is acquired immediately is never
+#: read or removed.
 _TTLS_MAX: Final = 50_000
 
 
@@ -55,7 +57,7 @@ class Await:
     """A recipe step that waits for watch events."""
 
     request: WatchCreateRequest
-    #: Whether to wait only until the watcher is created, which confirms that the client may watch.
+    #: Whether to wait only until the watcher has been created. This confirms that the client is allowed to watch.
     until_created: bool = False
 
 
@@ -78,7 +80,7 @@ Submit = Callable[[int, Message, Recipient, Credentials], None]
 class RecipeContext:
     """The state that a recipe shares with its runner."""
 
-    #: The request that is proposed if the call ends early.
+    #: The request to propose if the call is aborted.
     undo: Message | None = None
     #: The lease that the recipe granted, or 0 if there is none. It is kept alive while the recipe runs.
     own_lease: LeaseID = 0
@@ -86,25 +88,25 @@ class RecipeContext:
 
 @dataclass(slots=True)
 class _Run:
-    """One running recipe."""
+    """The state of a running recipe (a multi-step call)."""
 
     token: int
     steps: Steps
     context: RecipeContext
     #: The caller's credentials, which are used for every step.
     credentials: Credentials
-    #: The caller's deadline, or None if it sent none.
+    #: The caller's deadline, or None if it did not set one.
     deadline: float | None
     #: The number that identifies the call's connection.
     connection: int
-    #: The user that an earlier step authenticated, or empty if there is none.
+    #: The user authenticated by an earlier step, or empty if there is none.
     user: str = ""
-    #: The id of the request that the recipe waits for.
+    #: Id of the request that the recipe is waiting on.
     request_id: int = 0
     awaits: Await | None = None
     waits: _Waits | None = None
     is_emitting: bool = False
-    #: Whether the call has ended while the recipe still waits for the outcome of its last write.
+    #: Whether the call has ended but the recipe is still waiting for the result of its last write.
     is_abandoned: bool = False
     #: The most recently renewed lease.
     renewed: LeaseID = 0
@@ -113,7 +115,7 @@ class _Run:
 
 
 class _Waits(WatchSession):
-    """The watcher of one recipe. Each wait uses a new stream, so late responses to an earlier wait are ignored."""
+    """A recipe's watch session. Each wait uses a new stream, so late responses to an earlier wait are ignored."""
 
     def __init__(self, recipes: Recipes, watches: Watches, run: _Run) -> None:
         super().__init__(watches.new_session_id(), run.credentials, run.token, run.connection)
@@ -147,12 +149,12 @@ class _Waits(WatchSession):
             self._recipes.resume(run, _decode_events(body.events))
 
     def refuse(self, stream: Stream, error: ZetcdError) -> bool:
-        """End the call."""
+        """Fail the call because its watcher was rejected."""
         self.fail(error)
         return True
 
     def revoke(self, stream: Stream, watch_id: WatchID, error: ZetcdError) -> None:
-        """End the call."""
+        """Fail the call because its watcher was revoked."""
         self.fail(error)
 
     def interrupt(self) -> None:
@@ -161,12 +163,12 @@ class _Waits(WatchSession):
         self.begin(watcher.request)
 
     def fail(self, error: ZetcdError) -> None:
-        """End the call."""
+        """Fail the call with ``error``."""
         self._recipes.end(self.call, error)
 
 
 class Recipes:
-    """Runs the recipes of one gateway, and receives the responses to their requests."""
+    """Runs a gateway's recipes and handles the responses to their requests."""
 
     def __init__(
         self,
@@ -184,7 +186,7 @@ class Recipes:
         self._renewals = _Renewals()
         self._runs: dict[int, _Run] = {}
         self._by_request: dict[int, _Run] = {}
-        #: A heap of (renewal time, call token). The entry of an ended call stays until it is due.
+        #: A heap of (renewal time, call token) pairs. Entries for finished calls remain until they come due.
         self._due: list[tuple[float, int]] = []
 
     def start(
@@ -195,7 +197,7 @@ class Recipes:
         deadline: float | None,
         connection: int,
     ) -> None:
-        """Begin a recipe for a call."""
+        """Start running a recipe for a call."""
         context = RecipeContext()
         run = _Run(token, recipe(context), context, credentials, deadline, connection)
         self._runs[token] = run
@@ -207,7 +209,7 @@ class Recipes:
         return None if run is None else run.deadline
 
     def close(self, token: int) -> None:
-        """Stop a recipe whose call is over."""
+        """Stop a recipe whose call has been closed."""
         run = self._runs.pop(token, None)
         if run is None:
             return
@@ -219,18 +221,18 @@ class Recipes:
             self._stop(run)
 
     def end(self, token: int, error: ZetcdError) -> None:
-        """End a call from the server side."""
+        """Terminate a call from the server side."""
         if token in self._runs:
             self._outbox.finish(token, status_of(error))
             self.close(token)
 
     def tokens(self) -> dict[int, Credentials]:
-        """Return the credentials of each call that has a watcher, by call token."""
+        """Return the credentials of all calls that have a watcher, keyed by call token."""
         return {
             token: run.credentials for token, run in self._runs.items() if run.waits is not None
         }
 
-    # --- one step after the other -----------------------------------------------------------------
+    # --- running steps ----------------------------------------------------------------------------
 
     def resume(self, run: _Run, outcome: Outcome, error: ZetcdError | None = None) -> None:
         """Run the recipe until it has to wait."""
@@ -278,7 +280,7 @@ class Recipes:
             self._outbox.finish(run.token)
 
     def _stop(self, run: _Run) -> None:
-        """Cancel the recipe's current wait, and undo its changes."""
+        """Cancel the step that the recipe is waiting on, and undo the recipe's changes."""
         run.steps.close()
         if run.request_id:
             self._by_request.pop(run.request_id, None)
@@ -312,18 +314,18 @@ class Recipes:
         return 0 if run is None or run.is_abandoned else run.token
 
     def part(self, pending: Pending, part: RangeResponse) -> bool:
-        """Never called: recipes read single keys."""
-        raise AssertionError("recipes read single keys")
+        """Never called, because recipes only read one key at a time."""
+        raise AssertionError("unexpected partial response to a recipe's single-key read")
 
     def failed(self, pending: Pending, error: ZetcdError) -> None:
         run = self._by_request.pop(pending.request_id, None)
         if run is not None:
             self.resume(run, None, error)
 
-    # --- room, leases, time -------------------------------------------------------------------------
+    # --- flow control, leases and timers ------------------------------------------------------------
 
     def writable(self, token: int) -> None:
-        """Resume a recipe that was waiting for its client to read."""
+        """Resume a recipe that was blocked because its client's queue was full."""
         run = self._runs.get(token)
         if run is not None and run.is_emitting:
             self.resume(run, None)
@@ -356,13 +358,13 @@ class Recipes:
 
 
 class _Renewals:
-    """Receives the responses to renewals, and derives each lease's renewal interval from them."""
+    """Handles lease renewal responses and uses them to compute each lease's renewal interval."""
 
     def __init__(self) -> None:
         self._ttls: dict[LeaseID, int] = {}
 
     def due_of(self, lease: LeaseID, now: float) -> float:
-        """Return the next renewal time of a lease that is being renewed now."""
+        """Return when a lease should next be renewed, given that it is being renewed now."""
         ttl = self._ttls.pop(lease, 0)
         return now + (max(ttl * _RENEW_SHARE, 0.5) if ttl else _RENEW_RETRY_SECONDS)
 
@@ -374,8 +376,8 @@ class _Renewals:
             self._ttls[response.id] = response.ttl
 
     def part(self, pending: Pending, part: RangeResponse) -> bool:
-        """Never called: only ranges come in parts."""
-        raise AssertionError("a keep-alive has no parts")
+        """Never called, because only range responses are split into parts."""
+        raise AssertionError("unexpected partial response to a keep-alive")
 
     def failed(self, pending: Pending, error: ZetcdError) -> None:
-        """Ignore the failure, because the renewal is retried."""
+        """Ignore the failure, since the renewal will be retried."""

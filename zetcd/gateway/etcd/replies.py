@@ -1,7 +1,7 @@
 """Tracks open requests, and delivers each response to its recipient.
 
-Each request has an *asker*: a unary method, a stream, or a multi-step recipe. The asker handles the response, and
-this table tracks which requests are open.
+Each request has a recipient (its *asker*), which is a unary method, a stream or a multi-step recipe. The recipient
+handles the response, while this module tracks which requests are still open.
 """
 
 from __future__ import annotations
@@ -29,18 +29,18 @@ _decode_response: Final = UnionDecoder(UnaryResponse | SwitchResponse).decode
 
 
 class Recipient(Protocol):
-    """Receives the response to a request. It is stored as `Pending.owner`."""
+    """Receives the response to a request. A request's recipient is stored in `Pending.owner`."""
 
     def answered(self, pending: Pending, response: Message) -> None:
         """Handle a successful response."""
         ...
 
     def part(self, pending: Pending, part: RangeResponse) -> bool:
-        """Accept a part of a range response, or return False if there is no room yet."""
+        """Accept part of a range response, or return False if it cannot be accepted yet."""
         ...
 
     def failed(self, pending: Pending, error: ZetcdError) -> None:
-        """Handle the error of a failed request."""
+        """Handle a failed request."""
         ...
 
 
@@ -51,7 +51,7 @@ def _same(request_id: int) -> int:
 class EtcdReplies:
     """Implements `Replies` for the etcd API.
 
-    Invariant: ``_open`` holds exactly the open requests, by request id.
+    Invariant: ``_open`` contains all open requests and no others, keyed by request id.
     """
 
     def __init__(
@@ -64,20 +64,20 @@ class EtcdReplies:
         call_of: Callable[[int], int] = _same,
         connection_of: Callable[[int], int] = _same,
     ) -> None:
-        """Start without requests.
+        """Create an empty request table.
 
         Args:
-            outbox: tracks queued output, and ends a call if its recipient raises an exception.
+            outbox: tracks queued output, and terminates a call if its recipient raises an exception.
             slow: records slow requests.
             audit: records every request.
             failures: records every failed request.
             call_of: returns the token of the call that a request belongs to, or 0 if there is none.
-            connection_of: returns a number for the connection of a call.
+            connection_of: returns a number that identifies a call's connection.
         """
         self._slow = slow or SlowRequests()
         self._audit = audit
         self._failures = failures or FailureLog()
-        #: Time of the current turn, in monotonic seconds.
+        #: Monotonic time of the current event loop iteration, in seconds.
         self.now = 0.0
         self._transport = outbox.transport
         self._outbox = outbox
@@ -85,21 +85,24 @@ class EtcdReplies:
         self._last_inner_id = 0
         self._call_of = call_of
         self._connection_of = connection_of
-        #: The number of failed requests, which is reported in the gateway's status.
+        #: Number of failed requests. Reported in the gateway's status.
         self.errors_count = 0
 
     @property
     def pending_count(self) -> int:
-        """The number of unanswered requests."""
+        """The number of outstanding requests."""
         return len(self._open)
 
     def inner_id(self) -> int:
-        """Return an id for one request within a multi-request call. It is negative, so it never equals a call token."""
+        """Allocate an id for a request within a multi-request call.
+
+        These ids are negative to avoid colliding with call tokens.
+        """
         self._last_inner_id -= 1
         return self._last_inner_id
 
     def open(self, pending: Pending) -> None:
-        """Register a request as waiting for its response."""
+        """Register a request that is awaiting a response."""
         assert pending.request_id not in self._open
         self._open[pending.request_id] = pending
 
@@ -115,11 +118,11 @@ class EtcdReplies:
         del self._open[pending.request_id]
 
     def find(self, request_id: int) -> Pending | None:
-        """Return an open request."""
+        """Return the open request with the given id, or None."""
         return self._open.get(request_id)
 
     def answer(self, pending: Pending, response: Message) -> None:
-        """End the request with a response."""
+        """Complete the request with a response."""
         if not pending.is_open:
             return
         self._close(pending)
@@ -135,7 +138,7 @@ class EtcdReplies:
             self._outbox.on_defect(token, error)
 
     def answer_encoded(self, pending: Pending, body: bytes | msgspec.Raw) -> None:
-        """End the request with a response that another actor encoded."""
+        """Complete the request with a response that was encoded by another actor."""
         if not pending.is_open:
             return
         if (
@@ -153,11 +156,11 @@ class EtcdReplies:
         return self._connection_of(self._call_of(pending.request_id))
 
     def unsent_bytes(self) -> int:
-        """Return the size of the large responses that are built but not yet sent."""
+        """Return the total size of the large responses that have been built but not yet sent."""
         return self._outbox.answer_bytes
 
     def can_take(self, pending: Pending, now: float) -> bool:
-        """Return whether the client has room for another response, which may be large."""
+        """Return whether the client can accept another, possibly large, response."""
         token, request = pending.request_id, pending.request
         is_small = type(request) is RangeRequest and not request.range_end
         if token < 0:
@@ -167,15 +170,15 @@ class EtcdReplies:
         )
 
     def taken_bytes(self, pending: Pending) -> int:
-        """Return a counter that increases whenever this request's client reads any response."""
+        """Return a counter that increases whenever the client reads response data, for this or any other request."""
         return 0 if pending.request_id < 0 else self._transport.taken_bytes(pending.request_id)
 
     def answer_part(self, pending: Pending, part: RangeResponse) -> bool:
-        """Send part of a response. Return False if the client must read first; the caller then retries later."""
+        """Send part of a response. Return False if the client's queue is full and the caller should retry later."""
         return not pending.is_open or cast(Recipient, pending.owner).part(pending, part)
 
     def fail(self, pending: Pending, error: ZetcdError) -> None:
-        """End the request with an error."""
+        """Fail the request with an error."""
         if not pending.is_open:
             return
         self._close(pending)
@@ -192,7 +195,7 @@ class EtcdReplies:
             self._outbox.on_defect(token, defect)
 
     def fail_encoded(self, pending: Pending, body: bytes | msgspec.Raw) -> None:
-        """End the request with an encoded `ErrorBody`."""
+        """Fail the request with an encoded `ErrorBody`."""
         if pending.is_open:
             self.fail(pending, error_of_body(body))
 

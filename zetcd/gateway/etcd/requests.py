@@ -1,7 +1,7 @@
-"""Parses key-value requests from protobuf by hand, for speed. `readers` parses the other requests.
+"""Fast handwritten protobuf parsers for key-value requests. All other requests are parsed by `readers`.
 
-Validation happens later. This module refuses only input that our types cannot represent: enum values that etcd does
-not define, and empty operations.
+Requests are validated later. This module only rejects input that zetcd's types cannot represent, namely empty
+operations and enum values that etcd does not define.
 """
 
 from __future__ import annotations
@@ -33,19 +33,19 @@ _FILTERS: Final = {int(each): each for each in WatchFilter}
 
 _FIRST_KEY: Final = b"\0"
 
-#: The protobuf tags of bytes fields 1 and 2, which hold the key and the value.
+#: The protobuf tags for the key (field 1) and the value (field 2).
 _FIRST_TAG: Final = 0x0A
 _SECOND_TAG: Final = 0x12
 #: The bytes that follow the key in a serializable range request.
 _SERIALIZABLE: Final = b"\x38\x01"
-#: A varint below this value takes one byte.
+#: The varint continuation bit. Values below this are encoded in a single byte.
 _MORE: Final = 0x80
 
 E = TypeVar("E")
 
 
 def enum_member(members: dict[int, E], field: str, value: int) -> E:
-    """Return the member of an enum, or raise `InvalidArgument` with the name of the field."""
+    """Look up an enum member by value. If there is none, raise `InvalidArgument` for ``field``."""
     member = members.get(value)
     if member is None:
         raise InvalidArgument(field=field, value=value, limit=f"one of {sorted(members)}")
@@ -53,7 +53,7 @@ def enum_member(members: dict[int, E], field: str, value: int) -> E:
 
 
 def read_range(data: bytes) -> RangeRequest:
-    """Parse a range request. Most have only a key, and those are parsed by hand, five times as fast.
+    """Parse a range request. The common key-only case uses a handwritten parser that is five times as fast.
 
     Raises:
         DecodeError: the message is malformed.
@@ -69,7 +69,7 @@ def read_range(data: bytes) -> RangeRequest:
 
 
 def read_put(data: bytes) -> PutRequest:
-    """Parse a put request. Most have only a key and a value, and those are parsed by hand.
+    """Parse a put request, with a fast path for the common case of just a key and a value.
 
     Raises:
         DecodeError: the message is malformed.
@@ -88,7 +88,7 @@ def read_txn(data: bytes) -> TxnRequest:
 
 
 def _plain_put(data: bytes) -> PutRequest | None:
-    """Parse a put that has only a short key and a value below 16 KiB. Return None for any other put."""
+    """Parse a put with only a short key and a value smaller than 16 KiB. Return None for any other put."""
     size = len(data)
     if size < 2 or data[0] != _FIRST_TAG or data[1] >= _MORE:
         return None
@@ -109,8 +109,8 @@ def range_request(message: pb.RangeRequest) -> RangeRequest:
     """Convert a protobuf RangeRequest.
 
     Raises:
-        InvalidSortOption: etcd does not define the sort order or target.
-        EmptyKey: the sort option is invalid and the key is empty. etcd reports the key first.
+        InvalidSortOption: the sort order or target is not one that etcd defines.
+        EmptyKey: the sort option is invalid and the key is also empty. As in etcd, this error takes precedence.
     """
     order = _SORT_ORDERS.get(message.sort_order)
     target = _SORT_TARGETS.get(message.sort_target)
@@ -165,11 +165,11 @@ def txn_request(message: pb.TxnRequest) -> TxnRequest:
 
 
 def read_large_txn(data: bytes, ops_max: int) -> TxnRequest:
-    """Parse a large transaction. An invalid part raises its error before the rest is translated.
+    """Parse a large transaction, stopping at the first invalid part without converting the rest.
 
     Raises:
         DecodeError: the message is malformed.
-        ZetcdError: see `txn_request`, and `zetcd.core.mvcc.validation.check_txn` for lengths and empty keys.
+        ZetcdError: see `txn_request`. For length and empty key errors, see `zetcd.core.mvcc.validation.check_txn`.
     """
     return _checked_txn(pb.TxnRequest.FromString(data), ops_max)
 
@@ -227,7 +227,7 @@ def _operation(message: pb.RequestOp) -> RequestOp:
 
 
 def watch_create_request(message: pb.WatchCreateRequest, stream_id: int) -> WatchCreateRequest:
-    """Return a watch request. As in etcd, unknown filters are ignored.
+    """Convert a protobuf WatchCreateRequest. As in etcd, unknown filters are ignored.
 
     An empty key means the smallest possible key. Without a range end, only that one key is watched.
     """

@@ -1,8 +1,8 @@
-"""Encodes our responses as protobuf, without I/O.
+"""Encodes zetcd responses as protobuf. This module does no I/O.
 
-A protobuf message is the concatenation of its fields, so each response is built from two parts: the header and the
-rest. The encoded header is cached, because consecutive responses share it. The response to a put without a previous
-value is only a header.
+A protobuf message is just the concatenation of its fields, so the header and the remaining fields are encoded
+separately. The encoded header is cached, because consecutive responses often share it. A put response with no previous
+value consists of the header alone.
 """
 
 from __future__ import annotations
@@ -47,7 +47,7 @@ from zetcd.messages.lease import LeaseKeepAliveResponse
 _HEADER_TAG: Final = b"\x0a"
 #: The compacted revision that etcd reports for a store that was never compacted.
 _NEVER_COMPACTED: Final = -1
-#: Fields that etcd has and our structs lack: an empty ``downgradeInfo``, and the constant API version.
+#: etcd fields that zetcd's structs do not have: an empty ``downgradeInfo`` and the fixed API version.
 _DOWNGRADE_INFO: Final = pb.StatusResponse(downgradeInfo=pb.DowngradeInfo()).SerializeToString()
 _API_VERSION: Final = pb.DowngradeResponse(version=API_MINOR).SerializeToString()
 
@@ -65,16 +65,16 @@ def key_value(kv: KeyValue) -> kv_pb2.KeyValue:
 
 
 class Responses:
-    """Encodes responses of one member.
+    """Encodes a member's responses.
 
-    The frequent responses, and those that differ from etcd's, have a method each.
-    `zetcd.api.protobuf` writes the others.
+    Response types that are common or that differ from etcd's have dedicated methods. All others are encoded by
+    `zetcd.api.protobuf`.
     """
 
     def __init__(self, cluster_id: int, member_id: NodeID) -> None:
         self._cluster_id = cluster_id
         self._member_id = member_id
-        #: The encoded cluster id and member id, with which every header begins.
+        #: The encoded cluster id and member id, which form the start of every header.
         self._ids = pb.ResponseHeader(
             cluster_id=cluster_id, member_id=member_id
         ).SerializeToString()
@@ -95,7 +95,7 @@ class Responses:
         }
 
     def encode(self, response: Message) -> bytes:
-        """Encode one of our responses as the corresponding etcd protobuf message."""
+        """Encode a zetcd response as the corresponding etcd protobuf message."""
         encoder = self._encoders.get(type(response))
         return self._by_numbers(response) if encoder is None else encoder(response)
 
@@ -103,7 +103,7 @@ class Responses:
         return self.header(response.header) + protobuf.encode(response)  # type: ignore[attr-defined]
 
     def header_message(self, header: ResponseHeader) -> pb.ResponseHeader:
-        """Return a header with the ids of this member."""
+        """Build a protobuf header that includes the cluster id and this member's id."""
         return pb.ResponseHeader(
             cluster_id=self._cluster_id,
             member_id=self._member_id,
@@ -159,5 +159,5 @@ class Responses:
         return self.header(response.header) + _API_VERSION + protobuf.encode(response)
 
     def _without_header(self, response: DefragmentResponse | MoveLeaderResponse) -> bytes:
-        """Return an empty message. The response's only field is its header, and etcd omits that."""
+        """Encode a header-only response as an empty message, because etcd omits the header for this response type."""
         return b""

@@ -1,4 +1,4 @@
-"""Serves Maintenance.Snapshot, which streams a snapshot file in blobs, as etcd does."""
+"""Implements Maintenance.Snapshot. As in etcd, the snapshot file is streamed as a series of blobs."""
 
 from __future__ import annotations
 
@@ -17,7 +17,7 @@ _DIGEST_BYTES: Final = 32
 
 
 def snapshot(_request: pb.SnapshotRequest, _responses: Responses, _context: RecipeContext) -> Steps:
-    """Send the database in blobs, then its SHA-256."""
+    """Stream the database as a series of blobs, followed by its SHA-256 digest."""
     offset, snapshot_id = 0, 0
     while True:
         part = cast(SnapshotReadResponse, (yield SnapshotReadRequest(snapshot_id, offset)))

@@ -1,7 +1,7 @@
-"""Turns errors into gRPC statuses as etcd's clients expect them.
+"""Converts errors to the gRPC statuses that etcd clients expect.
 
-etcd's clients recognize an error by its code and its *exact* text, so zetcd appends its explanation only to errors
-that etcd does not have. For ``not capable``, the explanation is sent as a separate hint.
+etcd clients identify an error by its code and its *exact* text, so details are only appended to zetcd-specific errors.
+For ``not capable``, the details are sent separately as a hint.
 """
 
 from __future__ import annotations
@@ -15,7 +15,7 @@ from zetcd.gateway.transport.grpc import GrpcStatus
 from zetcd.messages.client import ErrorBody
 from zetcd.messages.codec import decoder_of
 
-#: Errors with lower numbers are etcd's, and use its texts; see `zetcd.errors`.
+#: Errors numbered below this come from etcd and use etcd's messages. See `zetcd.errors`.
 _OWN_NUMBERS_FROM: Final = 100
 _DETAIL_CHARACTERS_MAX: Final = 300
 
@@ -23,7 +23,7 @@ _decode_error: Final = decoder_of(ErrorBody).decode
 
 
 def status_of(error: ZetcdError) -> GrpcStatus:
-    """Return the status that ends a call with ``error``."""
+    """Return the gRPC status for ``error``."""
     is_own = error.number >= _OWN_NUMBERS_FROM and error.text.startswith("zetcd:")
     if is_own and error.detail:
         return GrpcStatus(error.code, f"{error.text}: {error.detail[:_DETAIL_CHARACTERS_MAX]}")
@@ -33,7 +33,7 @@ def status_of(error: ZetcdError) -> GrpcStatus:
 
 
 def error_of_body(body: bytes | msgspec.Raw) -> ZetcdError:
-    """Return the error that another actor encoded."""
+    """Decode an error sent by another actor."""
     decoded = _decode_error(body)
     return from_wire(decoded.number, decoded.code, decoded.text, decoded.retry, decoded.detail)
 
@@ -44,6 +44,6 @@ def malformed(reason: object) -> GrpcStatus:
 
 
 def reason_text(error: ZetcdError) -> str:
-    """Format an error as a watch's cancel reason, which is Go's text for a gRPC status."""
+    """Format an error as a watch cancel reason, the same way that Go formats a gRPC status."""
     name = "".join(word.capitalize() for word in error.code.name.split("_"))
     return f"rpc error: code = {name} desc = {status_of(error).message}"

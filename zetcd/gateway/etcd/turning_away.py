@@ -1,6 +1,7 @@
-"""Refuses calls in a way that makes their clients retry at another member (decision 0166).
+"""Rejects calls in a way that makes clients retry on another member (decision 0166).
 
-Invariant: a call is turned away only if it has had no effect, because its client will retry it even if it is a write.
+Invariant: a call is only rejected this way if it has had no effect, because the client will retry it even if it is a
+write.
 """
 
 from __future__ import annotations
@@ -13,15 +14,16 @@ from zetcd.gateway.pending import Pending
 from zetcd.gateway.transport.grpc import GrpcStatus, Head, Transport
 from zetcd.gateway.transport.http import HTTP_TOKENS, HttpTransport
 
-#: How long the handshake of a new gRPC connection is delayed. The delay is longer than clientv3's pause before it
-#: reopens a keep-alive stream (0.5 s), and shorter than the default timeout of a Kubernetes probe (1 s).
+#: How long to delay the handshake on a new gRPC connection. This is longer than clientv3 waits before reopening a
+#: keep-alive stream (0.5 s), but shorter than the default Kubernetes probe timeout (1 s).
 HANDSHAKE_DELAY_SECONDS: Final = 0.75
-#: zetcd's client keeps its single connection while a write is unanswered, so the server closes it after this time.
+#: The zetcd client does not drop its only connection while a write is outstanding, so the server closes the connection
+#: after this grace period.
 _OWN_CLIENT_GRACE_SECONDS: Final = 0.5
 #: How long a load balancer may take to notice that a cluster has become a standby.
 _BALANCER_SECONDS: Final = 10.0
-#: The only status after which clientv3 retries a write, up to 100 times. gRPC itself retries an unprocessed call
-#: only once.
+#: The only status that makes clientv3 retry a write (up to 100 times). gRPC itself retries an unprocessed call only
+#: once.
 _NOT_SENT: Final = GrpcStatus(Code.UNAVAILABLE, "there is no connection available")
 
 
@@ -35,7 +37,7 @@ class TurningAway:
         self.demoted_at = float("-inf")
 
     def leave(self, token: int, head: Head, now: float) -> None:
-        """Tell a call's client to start no more calls on this connection."""
+        """Tell the client not to start any more calls on this call's connection."""
         if token >= HTTP_TOKENS:
             self._http.send_away(token)
         else:
@@ -43,7 +45,7 @@ class TurningAway:
             self._grpc.send_away(token, now, grace_seconds)
 
     def refuse(self, token: int, head: Head, reason: str, now: float) -> None:
-        """End a call that has had no effect. This calls `leave` first, so that the retry goes to another member."""
+        """Reject a call that has had no effect. `leave` is called first so that the retry goes to another member."""
         self.leave(token, head, now)
         unhealthy = GrpcStatus(Unhealthy.code, Unhealthy.text, hint=reason)
         if token >= HTTP_TOKENS:
@@ -58,9 +60,10 @@ class TurningAway:
     def to_primary(
         self, token: int, pending: Pending, fail: Callable[[], None], now: float
     ) -> None:
-        """Refuse a request at a standby by calling ``fail``, and make its client reconnect through its balancer.
+        """Reject a request on a standby by calling ``fail``, and make the client reconnect via its load balancer.
 
-        Just after a cutover, clientv3 is told to retry the call, so that the application sees no error.
+        Immediately after a cutover, the response makes clientv3 retry the call, so the application does not see an
+        error.
         """
         if not token:
             fail()
@@ -75,7 +78,7 @@ class TurningAway:
         ):
             self.refuse(token, head, "", now)
         fail()
-        # If GOAWAY came first, zetcd's client would repeat a read and never see the refusal.
+        # If GOAWAY were sent first, the zetcd client would retry a read and never see the error.
         self.leave(token, head, now)
 
 

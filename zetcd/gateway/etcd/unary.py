@@ -1,7 +1,7 @@
 """Maps each unary method to its request reader and its response handler.
 
-This module also lists the multi-step methods (locks and elections). Methods that need no request at all are in
-`local_answers`.
+This module also lists the multi-step methods (locks and elections). Methods that do not submit an internal request are
+in `local_answers`.
 """
 
 from __future__ import annotations
@@ -35,14 +35,14 @@ P = TypeVar("P", bound=ProtoMessage)
 
 @dataclass(frozen=True, slots=True)
 class Unary:
-    """A method that maps to a single request."""
+    """A gRPC method that is served by a single internal request."""
 
     read: Read
     asker: Recipient
 
 
 class UnaryAsker:
-    """Answers calls that have one response message. A call's token serves as its request id."""
+    """Responds to calls that have a single response message. The call token doubles as the request id."""
 
     def __init__(
         self,
@@ -51,7 +51,7 @@ class UnaryAsker:
         large: LargeResponses,
         traffic: Traffic,
     ) -> None:
-        """Use ``encode`` for all responses except large ones."""
+        """Initialize the handler. ``encode`` is used for all responses except large ones."""
         self._large = large
         self._traffic = traffic
         self._transport = transport
@@ -67,8 +67,8 @@ class UnaryAsker:
             self._transport.answer(pending.request_id, message)
 
     def part(self, pending: Pending, part: RangeResponse) -> bool:
-        """Never called: only ranges come in parts."""
-        raise AssertionError("only ranges come in parts")
+        """Never called, because only range responses are split into parts."""
+        raise AssertionError("unexpected partial response to a non-range request")
 
     def failed(self, pending: Pending, error: ZetcdError) -> None:
         self._transport.finish(pending.request_id, status_of(error))
@@ -77,14 +77,17 @@ class UnaryAsker:
 def _streamable_range(message: pb.RangeRequest) -> RangeRequest:
     request = requests.range_request(message)
     if not can_stream(request):
-        raise NotImplementedYet("RangeStream has no sort order and no revision filter; use Range")
+        raise NotImplementedYet(
+            "RangeStream does not support sorting or revision filters; use Range instead"
+        )
     return request
 
 
 def _hash_of_history(_message: pb.HashRequest) -> HashKVRequest:
     """Translate a Hash request into HashKV, which hashes the key history instead of the whole store.
 
-    etcd hashes its database file so that tests can compare members. In zetcd, the history serves that purpose better.
+    etcd hashes its database file so that tests can compare members. In zetcd, the key history is a better basis for
+    that comparison.
     """
     return HashKVRequest()
 
@@ -98,7 +101,7 @@ def unary_methods(
     *,
     traffic: Traffic,
 ) -> dict[str, Unary]:
-    """Return the methods that map to a single request, by path."""
+    """Return the methods that map to a single request, keyed by path."""
     usual = UnaryAsker(transport, responses.encode, large, traffic)
     put = UnaryAsker(transport, responses.put, large, traffic)
     hashes = UnaryAsker(transport, responses.hash, large, traffic)
@@ -112,7 +115,7 @@ def unary_methods(
     }
 
 
-#: Turns the bytes of a call into the recipe that serves it.
+#: A function that parses a serialized request and returns the recipe that handles it.
 Starter = Callable[[bytes, Responses], Callable[[RecipeContext], Steps]]
 
 
@@ -126,7 +129,7 @@ def _starter(kind: type[P], recipe: Callable[[P, Responses, RecipeContext], Step
     return start
 
 
-#: Methods that take several steps, by path.
+#: The multi-step methods, keyed by path.
 RECIPES: Final[Mapping[str, Starter]] = {
     "/etcdserverpb.Maintenance/Snapshot": _starter(pb.SnapshotRequest, snapshots.snapshot),
     "/v3lockpb.Lock/Lock": _starter(v3lock_pb2.LockRequest, lock.lock),
@@ -167,7 +170,8 @@ def _without_key(_data: bytes) -> Message:
     return StatusRequest()
 
 
-#: Maps each multi-step method to a function that returns the single request which the call is charged as.
+#: When limits are enforced, a multi-step call counts as a single request. This maps each method to a function that
+#: builds that request.
 COUNTED_AS: Final[Mapping[str, Callable[[bytes], Message]]] = {
     "/etcdserverpb.Maintenance/Snapshot": _without_key,
     "/v3lockpb.Lock/Lock": reader(v3lock_pb2.LockRequest, _locking),

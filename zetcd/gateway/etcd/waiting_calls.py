@@ -1,7 +1,8 @@
-"""Queues calls until the gateway has room for them, and serves the connections round-robin.
+"""Queues calls until the gateway has capacity for them, serving connections in round-robin order.
 
-A call waits before it is decoded, so its timeout has not started and it has had no effect. Its transport counts its
-bytes and applies backpressure. Each size class has its own queue, so small calls never wait behind larger ones.
+Calls are queued before they are decoded, so a queued call has had no effect and its timeout has not started. The
+transport accounts for the queued bytes and applies backpressure. Each size class has its own queue, so small calls
+never wait behind larger ones.
 """
 
 from __future__ import annotations
@@ -15,10 +16,11 @@ from zetcd.gateway.transport.http import HTTP_TOKENS, HttpTransport
 
 #: The memory overhead of a call, in addition to its message.
 _CALL_BYTES: Final = 512
-#: A connection with at most this many open calls is not causing the overload, so its small calls skip the queue.
+#: A connection with at most this many open calls is assumed not to be the cause of an overload, so its small calls
+#: bypass the queue.
 _FEW_CALLS: Final = 8
 
-#: The size classes of calls.
+#: Call size classes.
 SMALL: Final = 0
 LARGE: Final = 1
 BULKY: Final = 2
@@ -28,7 +30,7 @@ _Lanes = OrderedDict[int, OrderedDict[int, Call]]
 
 
 class WaitingCalls:
-    """The calls of one gateway that wait for room.
+    """A queue of calls that cannot start until the gateway has spare capacity.
 
     Invariant: a connection's queue is removed as soon as it is empty.
     """
@@ -36,7 +38,7 @@ class WaitingCalls:
     def __init__(self, grpc: Transport, http: HttpTransport) -> None:
         self._grpc = grpc
         self._http = http
-        #: The per-connection queues of each size class, with the classes in round-robin order.
+        #: The per-connection queues for each size class. The size classes are stored in round-robin order.
         self._classes: dict[int, _Lanes] = {each: OrderedDict() for each in (BULKY, LARGE, SMALL)}
         self.count = 0
 
@@ -53,7 +55,7 @@ class WaitingCalls:
         return self._transport_of(call.token).calls_beside(call.token) > _FEW_CALLS
 
     def add(self, call: Call) -> bool:
-        """Queue a call. Return False if its client has sent more than the transport may hold."""
+        """Queue a call. Return False if the client has exceeded the transport's buffer limit."""
         if not self._transport_of(call.token).hold_call(call.token, _size_of(call)):
             return False
         lanes = self._classes[_class_of(call)]
@@ -74,7 +76,7 @@ class WaitingCalls:
         return self._remove(lanes, next(iter(lanes[number])))
 
     def forget(self, token: int) -> None:
-        """Remove an ended call from the queue, if it is there."""
+        """Remove a closed call from the queue, if present."""
         for lanes in self._classes.values():
             if token in lanes.get(connection_of(token), ()):
                 self._remove(lanes, token)

@@ -1,13 +1,13 @@
-"""Serves the etcd API's watch streams. A refusal ends only one watcher, not its whole stream.
+"""Serves etcd watch streams. Rejecting a watcher does not close the stream that it belongs to.
 
-Each call is a separate session with one stream. Native clients grant their own credit, but here the gateway grants
-it, for as long as the transport accepts the responses. A client with many queued requests gets no further
-flow-control window.
+Each call is a separate session with a single stream. Native clients grant credit themselves, but for etcd clients the
+gateway grants it as long as the transport keeps accepting responses. A client with many queued requests stops receiving
+flow-control window updates.
 
 Invariants
     - If a client stops reading, its outstanding credit is at most `_CREDIT_MESSAGES` and `_CREDIT_BYTES`.
-    - The revisions in the headers of a call never decrease. The response that cancels a compacted watcher has no
-      revision, as in etcd.
+    - Header revisions never decrease within a call. As in etcd, the response that cancels a watcher due to compaction
+      has no revision.
 """
 
 from __future__ import annotations
@@ -44,14 +44,14 @@ from zetcd.messages.watch import WatchCancelRequest, WatchProgressRequest
 STREAM: Final = 1
 #: Backpressure is applied to a call whose queued requests exceed this size.
 HOLD_BYTES: Final = 64 * 1024
-#: The number of responses that the watch actor may send ahead of the transport. It is enough for thousands of
-#: watchers on one stream to get one event each.
+#: Number of responses that the watch actor may send before the transport has accepted them. This is enough to deliver
+#: one event to each of thousands of watchers on the same stream.
 _CREDIT_MESSAGES: Final = 16_384
 _CREDIT_BYTES: Final = WATCH_CREDIT_INITIAL[1]
-#: Credit is replenished a quarter at a time, to keep the cost of grants low.
+#: Credit is replenished in increments of a quarter of the total, to reduce the overhead of granting it.
 _GRANT_MESSAGES: Final = _CREDIT_MESSAGES // 4
 _GRANT_BYTES: Final = _CREDIT_BYTES // 4
-#: The size limit of the cache of translated events. A single larger entry is not cached.
+#: Maximum size of the encoded event cache. Oversized entries are not cached.
 _KEPT_BYTES_MAX: Final = 4 * 1024 * 1024
 _KEPT_COUNT_MAX: Final = 1024
 
@@ -65,17 +65,18 @@ _NO_EVENTS: Final = b"\x90"
 
 
 class WatchResponses:
-    """Translates the watch actor's responses into etcd's WatchResponses. Shared events are translated once.
+    """Converts the watch actor's responses to etcd WatchResponses, encoding shared events only once.
 
-    A thousand watchers of one key get responses with identical events, so translated events are cached by their
-    original bytes.
+    If a thousand watchers are watching the same key, they all receive identical events. Encoded events are therefore
+    cached, keyed by their original bytes.
     """
 
     def __init__(self, responses: Responses) -> None:
         self._responses = responses
         self._kept: dict[bytes, bytes] = {}
         self._kept_bytes = 0
-        #: The translation work so far, in approximate microseconds. The code that reads this counter resets it.
+        #: Approximate time spent encoding, in microseconds. The code that reads this counter is responsible for
+        #: resetting it.
         self.work = 0
 
     def encode(self, header: ResponseHeader, body: WatchBody) -> bytes:
@@ -134,7 +135,7 @@ class WatchResponses:
 
 
 class _Call(WatchSession):
-    """The watch session of one Watch call."""
+    """The watch session for a single Watch call."""
 
     __slots__ = ("_owner", "_used_bytes", "_used_messages", "is_held", "stream")
 
@@ -145,7 +146,7 @@ class _Call(WatchSession):
         self._owner = owner
         self.stream = owner.watches.open_stream(self, STREAM)
         self.is_held = False
-        #: Credit that is used up and not yet granted again.
+        #: Credit that has been consumed but not yet replenished.
         self._used_messages = 0
         self._used_bytes = 0
 
@@ -153,7 +154,7 @@ class _Call(WatchSession):
         return True
 
     def decode(self, message: bytes) -> Request | None:
-        """Parse a WatchRequest, and end the call if it is malformed."""
+        """Parse a WatchRequest. If it is malformed, fail the call."""
         try:
             request = pb.WatchRequest.FromString(message)
         except DecodeError as error:
@@ -173,12 +174,12 @@ class _Call(WatchSession):
             self._owner.transport.release(self.call)
 
     def send(self, stream: Stream, body: WatchBody, encoded: bytes) -> None:
-        """Translate and send a response. It is queued as a job if it is large or this turn's budget is spent."""
+        """Encode and send a response. Queue it as a job if it is large or this iteration's work budget is used up."""
         outbox, encoder = self._owner.outbox, self._owner.encoder
         header = body.header
         if 0 < header.revision < stream.revision and body.events != NO_EVENTS:
-            # Keep the header's revision from decreasing for past events. This is safe, because etcd's clients
-            # resume from the last event's revision.
+            # Do not let the header revision go backward when sending historical events. This is safe because etcd
+            # clients resume from the revision of the last event.
             header = ResponseHeader(stream.revision, header.raft_term)
         if len(encoded) < LARGE_BYTES and encoder.work < TURN_WORK_MAX:
             outbox.send(self.call, encoder.encode(header, body))
@@ -199,9 +200,9 @@ class _Call(WatchSession):
         return self._owner.outbox.bytes_of(self.call)
 
     def refuse(self, stream: Stream, error: ZetcdError) -> bool:
-        """Send etcd's response for a refused watcher.
+        """Send the response that etcd uses to reject a watcher.
 
-        Credit does not limit refusals, so this returns False while the client's queue is full.
+        Rejections are not subject to credit, so this method returns False while the client's queue is full.
         """
         if isinstance(error, NotSupportedForLearner):
             self.fail(error)
@@ -212,7 +213,7 @@ class _Call(WatchSession):
         return True
 
     def revoke(self, stream: Stream, watch_id: WatchID, error: ZetcdError) -> None:
-        """Tell the client that its watcher was cancelled, and why."""
+        """Notify the client that its watcher was canceled, including the reason."""
         self._send_end(watch_id, error, is_creation=False)
 
     def _send_end(self, watch_id: WatchID, error: ZetcdError, *, is_creation: bool) -> None:
@@ -223,16 +224,16 @@ class _Call(WatchSession):
         self._owner.outbox.send(self.call, header + response.SerializeToString())
 
     def interrupt(self) -> None:
-        """End the call with UNAVAILABLE, which makes etcd's clients resume their watches."""
+        """Close the call with UNAVAILABLE, which causes etcd clients to resume their watches."""
         self._owner.end(self.call, GrpcStatus(Code.UNAVAILABLE, "zetcd: watch restarted"))
 
     def fail(self, error: ZetcdError) -> None:
-        """End the call."""
+        """Fail the call with ``error``."""
         self._owner.end(self.call, status_of(error))
 
 
 class WatchCalls:
-    """The calls of the Watch service at one gateway, by token."""
+    """Tracks a gateway's open Watch calls by token."""
 
     def __init__(
         self, watches: Watches, transport: CallTransport, outbox: Outbox, responses: Responses
@@ -249,13 +250,13 @@ class WatchCalls:
         self.watches.grant(call.stream, _CREDIT_MESSAGES - call.stream.credit_messages, 0)
 
     def close(self, token: int) -> None:
-        """Forget a call that is over."""
+        """Clean up after a call has closed."""
         call = self._calls.pop(token, None)
         if call is not None:
             self.watches.close(call)
 
     def end(self, token: int, status: GrpcStatus) -> None:
-        """End a call from the server side."""
+        """Terminate a call from the server side."""
         if token in self._calls:
             self.outbox.finish(token, status)
             self.close(token)
@@ -266,18 +267,19 @@ class WatchCalls:
         if call is None:
             return
         self.watches.request(call.stream, message)
-        # HTTP/1.1 has no flow-control window, so holding the call would only buffer the requests in its transport.
+        # HTTP/1.1 has no flow-control window, so pausing the call would just make the transport buffer the requests
+        # instead.
         if not call.is_held and call.held_bytes > HOLD_BYTES and token < HTTP_TOKENS:
             call.is_held = True
             self.transport.hold(token)
 
     def writable(self, token: int) -> None:
-        """Resume a call whose client is reading again, and whose outbox is empty."""
+        """Resume a call once the client is reading again and the call's queued output has been sent."""
         call = self._calls.get(token)
         if call is not None:
             call.delivered(0, 0)
             self.watches.wake(call.stream)
 
     def tokens(self) -> dict[int, Credentials]:
-        """Return the calls that are open, each with its credentials."""
+        """Return the credentials of all open calls, keyed by call token."""
         return {token: call.credentials for token, call in self._calls.items()}

@@ -1,4 +1,4 @@
-"""The native protocol's side of a gateway: sessions and frames (`docs/protocol.md`).
+"""The gateway's session and frame handling for the native protocol (see `docs/protocol.md`).
 
 Limits
     The gateway never sends REDIRECT frames.

@@ -1,11 +1,12 @@
 """Implements the sessions and frames of the native protocol (`docs/protocol.md`).
 
-This is the core of a native gateway, and has no sockets. `step_client` takes frames from clients, `step_node` takes
-messages from other actors, and `ready` returns the outgoing frames and messages.
+This module is the core of the native gateway and does no socket I/O. `step_client` handles frames from clients,
+`step_node` handles messages from other actors, and `ready` returns the outgoing frames and messages.
 
 Invariants
-    - No client input raises an exception. The client gets an ERR, and loses its session if it broke the protocol.
-    - After the end of a session nothing is sent to it but its GOAWAY.
+    - Client input never causes an unhandled exception. The client receives an ERR instead, and its session is closed if
+      it violated the protocol.
+    - Once a session is closed, the only frame that may still be sent to it is its GOAWAY.
 """
 
 from __future__ import annotations
@@ -65,31 +66,31 @@ from zetcd.messages.node import Figure, WatchDelivery
 from zetcd.messages.watch import WatchCreateRequest, WatchCredit
 from zetcd.telemetry.metrics import sample
 
-#: Minor versions this server speaks.
+#: Minor protocol versions that this server supports.
 MINORS: Final = (0,)
 #: The optional features that this server supports. A feature is enabled only if the client also lists it.
 FEATURES: Final = ("partial-range", NEED_LEADER, WRITE_RATE, BUDGETS, FENCE)
 _WITHOUT_FENCE: Final = tuple([each for each in FEATURES if each != FENCE])
-#: The interval between checks for silent sessions, as a fraction of the ping interval.
+#: Interval between session liveness checks, as a fraction of the ping interval.
 _LIVENESS_SHARE: Final = 0.25
-#: The interval at which frames are retried for a client whose pipe is full.
+#: How often to retry sending frames to a client whose pipe is full.
 _OUTBOX_RETRY_SECONDS: Final = 0.005
 #: How long the server keeps trying to send GOAWAY to a client that is not reading.
 _FAREWELL_SECONDS: Final = 30.0
 #: The maximum number of GOAWAY frames waiting to be sent.
 _FAREWELLS_MAX: Final = 1_024
-#: How long a client is told to wait before it reconnects when the member stops. The client adds its own jitter.
+#: How long clients are told to wait before reconnecting when the member stops. Clients add their own jitter.
 RECONNECT_AFTER_STOP_MS: Final = 500
-#: The quiet period before a stopping member sends GOAWAY. Clients before 0.4.0 do not know `first_unread_id`, so a
-#: write that crosses the GOAWAY in transit has an unknown outcome for them.
+#: How long a stopping member must be idle before it sends GOAWAY. Clients older than 0.4.0 do not support
+#: `first_unread_id`, so they cannot determine the outcome of a write that is in transit at the same time as the GOAWAY.
 _QUIET_SECONDS: Final = 0.05
-#: How long a redirected session stays open so that its status calls can be answered.
+#: How long a redirected session remains open so that its status calls can complete.
 _LEAVE_SECONDS: Final = 0.25
 #: Client names are truncated to this length.
 _CLIENT_CHARACTERS_MAX: Final = 100
 
-#: The exceptions that untrusted input can make a decoder raise. Text that is not UTF-8 surfaces as
-#: UnicodeDecodeError, which like msgspec's own errors is a ValueError.
+#: Exceptions that a decoder can raise on untrusted input. Invalid UTF-8 raises UnicodeDecodeError, which is a subclass
+#: of ValueError, as are msgspec's own errors.
 DECODE_FAILURES: Final = (ValueError, RecursionError, MemoryError)
 
 _decode_hello: Final = decoder_of(ClientHello).decode
@@ -97,7 +98,7 @@ _UNARY: Final = LenientDecoder(UnaryRequest)
 _WATCH_REQUEST: Final = LenientDecoder(WatchRequest)
 _decode_credit: Final = decoder_of(WatchCredit).decode
 
-# These are plain integers, because comparing with an IntEnum is slower.
+# The frame types are stored as plain integers, because comparing against an IntEnum is slower.
 _REQ: Final = int(FrameType.REQ)
 _CANCEL: Final = int(FrameType.CANCEL)
 _WATCH: Final = int(FrameType.WATCH)
@@ -108,7 +109,7 @@ _GOAWAY: Final = int(FrameType.GOAWAY)
 
 
 class GatewayReady(NamedTuple):
-    """The frames and messages that were queued since the last `ready`, in order."""
+    """Frames and messages queued since the last call to `ready`, in order."""
 
     #: The outgoing (routing id, frame) pairs.
     frames: list[tuple[bytes, bytes]]
@@ -118,7 +119,7 @@ class GatewayReady(NamedTuple):
 
 
 class NativeGateway(Gateway):
-    """All sessions of one native gateway."""
+    """The core of a native gateway, which manages all of its client sessions."""
 
     def __init__(self, options: GatewayOptions, now: float) -> None:
         self._options = options
@@ -137,14 +138,14 @@ class NativeGateway(Gateway):
         self.service.gate.send_to_primary = self._send_to_primary
         self._watch = WatchFrames(self.watches, self._send_away)
         self._session_ids: set[int] = set()
-        #: The next retry time of each session whose pipe was full, by routing id.
+        #: Next retry time for each session whose pipe was full, keyed by routing id.
         self._blocked: dict[bytes, float] = {}
-        #: GOAWAY frames that did not fit in their pipe, each with the time at which retries stop.
+        #: GOAWAY frames that could not be sent because the pipe was full, each with its retry deadline.
         self._farewells: dict[bytes, tuple[bytes, float]] = {}
-        #: Sessions that are about to be sent to another member, each with its deadline.
+        #: Deadlines of the sessions that are about to be redirected to another member.
         self._leaving: dict[bytes, float] = {}
         self._liveness_at = now
-        #: During shutdown, the last time at which a request was refused or was still unanswered.
+        #: The last time during shutdown that a request was rejected or was still outstanding.
         self._busy_at = 0.0
         #: These counters are reported in the gateway's status.
         self.frames_count = 0
@@ -157,7 +158,7 @@ class NativeGateway(Gateway):
     def _is_connected(self, number: int) -> bool:
         return number in self._session_ids
 
-    # --- frames of clients ------------------------------------------------------------------------
+    # --- client frames ----------------------------------------------------------------------------
 
     def step_client(
         self, routing_id: bytes, frame: bytes | None, now: float, owner: KeyOwner | None = None
@@ -167,8 +168,9 @@ class NativeGateway(Gateway):
         Args:
             routing_id: the connection's ZeroMQ routing id.
             frame: the frame, or None if the message did not consist of exactly one frame.
-            now: monotonic seconds.
-            owner: for a session's first frame, the owner of the connection's key, or None if it is unencrypted.
+            now: the current monotonic time in seconds.
+            owner: the owner of the connection's key, or None if the connection is unencrypted. Only used for a
+                session's first frame.
         """
         self.frames_count += 1
         try:
@@ -181,7 +183,7 @@ class NativeGateway(Gateway):
     ) -> None:
         session = self._sessions.get(routing_id)
         if frame is None:
-            self._break(routing_id, BadFrame("a message must be exactly one frame"))
+            self._break(routing_id, BadFrame("a message must consist of exactly one frame"))
             return
         try:
             header = unpack_header(frame)
@@ -219,8 +221,8 @@ class NativeGateway(Gateway):
     ) -> None:
         """Handle a client's first frame by opening a session or sending an error."""
         if header.type != FrameType.HELLO:
-            # A client also gets this error if its session ended while it was not reading.
-            self._break(routing_id, SessionExpired("a session begins with HELLO"))
+            # A client also gets this error if its session was closed while it was not reading.
+            self._break(routing_id, SessionExpired("a session must begin with HELLO"))
             return
         try:
             hello = _decode_hello(memoryview(frame)[HEADER_BYTES:])
@@ -257,7 +259,7 @@ class NativeGateway(Gateway):
             raise BadFrame("routing ids are assigned by the server; do not set one")
         if not set(MINORS).intersection(hello.minors):
             raise UnsupportedVersion(
-                f"minor versions {hello.minors[:8]}, this server speaks {MINORS}"
+                f"the client offered minor versions {hello.minors[:8]}, but this server supports {MINORS}"
             )
         if self.service.is_draining:
             raise Stopped("the member is stopping")
@@ -266,7 +268,7 @@ class NativeGateway(Gateway):
             and routing_id not in self._sessions
         ):
             self._refusals["connections"] += 1
-            raise TooManySessions(f"{len(self._sessions)} sessions are open")
+            raise TooManySessions(f"{len(self._sessions)} sessions are already open")
 
     def _welcome(self, session: Session, hello: ClientHello) -> Welcome:
         options = self._options
@@ -291,8 +293,13 @@ class NativeGateway(Gateway):
         if request_id > session.highest_request_id:  # noqa: PLR1730 - max() costs a call
             session.highest_request_id = request_id
         if request_id == 0 or request_id in session.pending:
-            # The response could not be distinguished from that of another request.
-            self._break(session.routing_id, BadFrame(f"request id {request_id} is 0 or in use"))
+            # With this id, the client would not be able to tell which request the response belongs to.
+            self._break(
+                session.routing_id,
+                BadFrame(
+                    f"request id {request_id} is invalid: it must be nonzero and not already in use"
+                ),
+            )
             return
         timeout = self._options.request_timeout_seconds
         if header.deadline_ms:
@@ -320,13 +327,13 @@ class NativeGateway(Gateway):
             return
         if len(session.pending) > self._options.limits.session_requests_max or (
             self._replies.pending_count > self._options.limits.pending_requests_max
-            # A session with only one request is not causing the overload, so it is exempt.
+            # Sessions with a single request are exempt from this limit, because they are not the cause of the overload.
             and len(session.pending) > 1
             and not (passes_writes(request) and self._has_reserve(self._replies.pending_count - 1))
         ):
             count = len(session.pending) - 1
             self._replies.fail(
-                pending, RequestTooManyRequests(f"{count} requests are waiting for an answer")
+                pending, RequestTooManyRequests(f"{count} requests are already in flight")
             )
             return
         try:
@@ -343,10 +350,10 @@ class NativeGateway(Gateway):
             self._replies.close(pending)
 
     def _on_stream(self, session: Session, header: FrameHeader, frame: bytes) -> None:
-        """Handle a frame of a watch stream. A refused frame ends the stream."""
+        """Handle a frame on a watch stream. If the frame is rejected, the stream is closed."""
         stream_id, body = header.request_id, memoryview(frame)[HEADER_BYTES:]
         if self.is_aside:
-            # Send GOAWAY, after which the client resumes the watch. An ERR would end the watch permanently.
+            # Send GOAWAY so that the client resumes the watch. An ERR would cancel the watch permanently.
             self._leave(session, session.last_seen)
             return
         try:
@@ -371,15 +378,15 @@ class NativeGateway(Gateway):
         confirmed = session.stream_pings.pop(ping_id, 0)
         session.stream_bytes_confirmed = max(session.stream_bytes_confirmed, confirmed)
 
-    # --- the end of sessions ----------------------------------------------------------------------
+    # --- closing sessions -------------------------------------------------------------------------
 
     def _break(self, routing_id: bytes, error: ZetcdError) -> None:
-        """Tell a client what it did wrong and end its session, if it has one."""
+        """Send an error to a client and close its session, if it has one."""
         self._drop(routing_id)
         self._replies.frames.append((routing_id, error_frame(0, error)))
 
     def _drop(self, routing_id: bytes) -> None:
-        """Forget a session, and drop its unanswered requests."""
+        """Remove a session and discard its outstanding requests."""
         session = self._sessions.pop(routing_id, None)
         if session is None:
             return
@@ -392,14 +399,14 @@ class NativeGateway(Gateway):
         self._leaving.pop(routing_id, None)
 
     def _dismiss(self, session: Session, reason: str, reconnect_after_ms: int = 0) -> None:
-        """End a session from the server side by sending GOAWAY."""
+        """Close a session from the server side by sending GOAWAY."""
         self._drop(session.routing_id)
         self.dismissed_count += 1
         frame = goaway_frame(session, reason, reconnect_after_ms)
         self._replies.frames.append((session.routing_id, frame))
 
     def _send_away(self, session: Session, reason: str) -> None:
-        """End a session whose watches cannot continue; its client resumes them, perhaps at another member."""
+        """Close a session whose watches cannot continue. The client will resume them, possibly on another member."""
         self._dismiss(session, reason, RECONNECT_AFTER_STOP_MS)
 
     def send_failed(self, routing_id: bytes, frame: bytes, now: float, *, is_gone: bool) -> None:
@@ -413,7 +420,7 @@ class NativeGateway(Gateway):
             self._blocked[routing_id] = now + _OUTBOX_RETRY_SECONDS
             if not session.keep(frame):
                 self._refusals["flood"] += 1
-                self._dismiss(session, "the client does not read its answers")
+                self._dismiss(session, "the client is not reading its responses")
         elif frame[2] == _GOAWAY and len(self._farewells) < _FAREWELLS_MAX:
             _, until = self._farewells.get(routing_id, (b"", now + _FAREWELL_SECONDS))
             self._farewells[routing_id] = (frame, until)
@@ -425,17 +432,17 @@ class NativeGateway(Gateway):
             session.address = address
 
     def connection_closed(self, routing_id: bytes) -> None:
-        """End the session of a closed connection, because a new connection could claim its routing id."""
+        """Drop a session when its connection closes, because a new connection could claim the same routing id."""
         self._farewells.pop(routing_id, None)
         self._drop(routing_id)
 
     def withdraw_keys(self, keys: set[bytes]) -> None:
-        """End the sessions of clients with these public keys."""
+        """Close the sessions of all clients that use one of these public keys."""
         for session in list(self._sessions.values()):
             if session.owner is not None and session.owner.public in keys:
-                self._dismiss(session, "the client's key was withdrawn")
+                self._dismiss(session, "the client's key was revoked")
 
-    # --- the node ---------------------------------------------------------------------------------
+    # --- node events ------------------------------------------------------------------------------
 
     def step_node(self, message: Message, now: float) -> None:
         """Handle one message from another actor of this node."""
@@ -449,9 +456,11 @@ class NativeGateway(Gateway):
                 self._withdraw_fence()
 
     def _withdraw_fence(self) -> None:
-        """End the sessions that rely on fencing, so that their next WELCOME reports it as unavailable."""
+        """Close the sessions that use fencing, so that clients learn from the next WELCOME that it is unavailable."""
         for session in [each for each in self._sessions.values() if each.fence_secret]:
-            self._dismiss(session, "a member runs a version that cannot fence writes")
+            self._dismiss(
+                session, "a member is running a version that does not support write fencing"
+            )
 
     @property
     def waiting_bytes(self) -> int:
@@ -459,19 +468,19 @@ class NativeGateway(Gateway):
         return self._watch.waiting_bytes
 
     def drain(self, now: float, seconds: float) -> None:
-        """Refuse new requests; clients repeat them at another member."""
+        """Reject new requests so that clients retry them on another member."""
         super().drain(now, seconds)
         self._busy_at = now
 
     @property
     def is_idle(self) -> bool:
-        """Whether all requests have been answered, and any connected clients have been quiet for a moment."""
+        """Whether all requests have completed and any connected clients have been idle for a short time."""
         if self._replies.pending_count or self._replies.unsent_bytes():
             return False
         return not self._sessions or self._replies.now >= self._busy_at + _QUIET_SECONDS
 
     def say_goodbye(self) -> None:
-        """End every session, because the member is stopping."""
+        """Close all sessions because the member is stopping."""
         for session in list(self._sessions.values()):
             self._dismiss(session, "the member is stopping", RECONNECT_AFTER_STOP_MS)
 
@@ -484,7 +493,7 @@ class NativeGateway(Gateway):
                 self._turn_away(pending, now)
 
     def _turn_away(self, pending: Pending, now: float) -> None:
-        """Refuse a request as safe to repeat, and send its client to another member."""
+        """Reject a request with an error that is safe to retry, and redirect the client to another member."""
         self._replies.fail(pending, Unhealthy(self.service.standing.why_aside()))
         self._leave(cast(Session, pending.owner), now)
 
@@ -502,10 +511,10 @@ class NativeGateway(Gateway):
             if now >= until or not session.pending:
                 self._send_away(session, reason)
 
-    # --- once per turn ----------------------------------------------------------------------------
+    # --- once per event loop iteration ------------------------------------------------------------
 
     def ready(self, now: float) -> GatewayReady:
-        """Serve a bounded amount of reads, and return the frames and messages queued since the last call."""
+        """Serve a bounded batch of reads and return the frames and messages queued since the last call."""
         self._replies.now = now
         if now >= self._liveness_at:
             self._check_liveness(now)
@@ -544,15 +553,15 @@ class NativeGateway(Gateway):
                 overflowed[routing_id] = self._sessions[routing_id]
         for session in overflowed.values():
             self._refusals["flood"] += 1
-            self._dismiss(session, "the client does not read its answers")
+            self._dismiss(session, "the client is not reading its responses")
         return merged
 
     def _check_liveness(self, now: float) -> None:
-        """Ping silent sessions, end dead ones, and retry unsent GOAWAY frames."""
+        """Ping idle sessions, close dead ones and retry unsent GOAWAY frames."""
         interval = self._options.ping_interval_seconds
         paused = now - self._liveness_at
         if paused > interval:
-            # This process was paused, and that time must not count as silence from the clients.
+            # This process was paused. Do not count that time as client inactivity.
             for session in self._sessions.values():
                 session.last_seen += paused
         self._liveness_at = now + interval * _LIVENESS_SHARE
@@ -566,7 +575,7 @@ class NativeGateway(Gateway):
                 session.pinged_at = now
                 self._replies.send(session, pack_frame(_PING, 0))
         for session in dead:
-            self._dismiss(session, f"nothing was heard for {dead_after:g} s")
+            self._dismiss(session, f"nothing was received from the client for {dead_after:g} s")
         farewells, self._farewells = self._farewells, {}
         for routing_id, (frame, until) in farewells.items():
             if now < until:
@@ -587,13 +596,13 @@ class NativeGateway(Gateway):
         return (*self.service.metrics(), sessions)
 
     def refusals(self) -> Counter[str]:
-        """Return how often each limit has ended a call or a connection."""
+        """Return the number of calls and connections terminated by each limit."""
         return super().refusals() + self._refusals
 
     def limit_reached(self) -> str:
-        """Return the limit that currently refuses all new clients, or "" if there is none."""
+        """Describe the limit that is causing all new clients to be rejected, or return "" if there is none."""
         is_full = len(self._sessions) >= self._options.limits.sessions_max
-        return "gateway.sessions-max is reached" if is_full else ""
+        return "gateway.sessions-max has been reached" if is_full else ""
 
     def facts(self) -> dict[str, int]:
         return self.service.facts() | {
@@ -622,29 +631,29 @@ class NativeGateway(Gateway):
 
 
 def _header_error(frame: bytes, reason: str) -> ZetcdError:
-    """Return the error for a frame whose header cannot be read."""
+    """Return the error for a frame whose header cannot be parsed."""
     if len(frame) >= HEADER_BYTES and frame[0] == MAGIC:
         return UnsupportedVersion(reason)
     return BadFrame(reason)
 
 
 def _decode_error(frame: bytes, error: BaseException) -> ZetcdError:
-    """Return the error for a body that cannot be decoded, with etcd's text where etcd has one."""
+    """Return the error for a body that cannot be decoded, using the equivalent etcd error if there is one."""
     if isinstance(error, RecursionError):
-        return TxnTooDeep("the body is nested deeper than can be decoded")
+        return TxnTooDeep("the request body is nested too deeply to decode")
     if isinstance(error, MemoryError):
-        return BadFrame("the body needs more memory than is available")
+        return BadFrame("not enough memory to decode the request body")
     tag = _tag_of(frame)
     if tag is not None and tag not in TAGS:
         return UnknownMessage(f"message {tag}")
-    # Protobuf would accept an unknown enum value here, and etcd's own validation would then refuse it.
+    # In etcd, protobuf would accept the unknown enum value, and request validation would then reject it.
     if tag == _RANGE_TAG and "enum" in str(error):
         return InvalidSortOption(str(error))
     return InvalidArgument(str(error))
 
 
 def _tag_of(frame: bytes) -> int | None:
-    """Return the tag of a body that looks like a message, else None."""
+    """Return the message tag in a frame's body, or None if the body does not look like a message."""
     body = frame[HEADER_BYTES : HEADER_BYTES + 1 + 9]
     if len(body) < 2 or not 0x91 <= body[0] <= 0x9F:
         return None

@@ -1,7 +1,7 @@
-"""Decodes requests that have MessagePack's ``str`` where the protocol has ``bin``.
+"""Decodes requests that use the MessagePack ``str`` type where the protocol specifies ``bin``.
 
-Some languages have one type for text and bytes, and send both as ``str``. A request that decodes normally has no
-extra cost. Any other is rewritten according to its field types, and decoded again.
+Some languages use the same type for text and bytes and send both as ``str``. Requests that decode normally incur no
+extra cost. The rest are rewritten to match their field types and then decoded again.
 """
 
 from __future__ import annotations
@@ -16,9 +16,9 @@ import msgspec
 from zetcd.messages.base import Message
 from zetcd.messages.codec import TAGS, UnionDecoder, encode
 
-#: The maximum number of nested messages that are rewritten in one request body.
+#: Maximum number of nested messages to rewrite in a single request body.
 MESSAGES_MAX: Final = 4096
-#: Each run of this many bytes counts as one more message towards `MESSAGES_MAX`.
+#: Every block of this many bytes counts as one additional message toward `MESSAGES_MAX`.
 _BYTES_PER_MESSAGE: Final = 4096
 #: Maps the first byte of a ``str`` with a length field to the first byte of the equivalent ``bin``.
 _BIN_OF_STR: Final = {0xD9: b"\xc4", 0xDA: b"\xc5", 0xDB: b"\xc6"}
@@ -31,14 +31,14 @@ _decode_tag: Final = msgspec.msgpack.Decoder(int).decode
 
 
 class LenientDecoder:
-    """Decodes one message of a union, and accepts ``str`` in place of ``bin``."""
+    """A decoder for a union of message types that accepts ``str`` in place of ``bin``."""
 
     def __init__(self, union: UnionType) -> None:
         self._union = union
         self._strict: Callable[[msgspec.Raw | memoryview], Message] = UnionDecoder(union).decode
 
     def decode(self, body: memoryview) -> Message:
-        """Decode a message, and raise msgspec's errors if it is invalid."""
+        """Decode a message. Invalid input raises the usual msgspec errors."""
         try:
             return self._strict(body)
         except msgspec.ValidationError as error:
@@ -48,7 +48,7 @@ class LenientDecoder:
 
 
 class _Rewriter:
-    """Replaces ``str`` with ``bin`` in one request body, within a work limit."""
+    """Replaces ``str`` with ``bin`` in a request body, doing a bounded amount of work."""
 
     def __init__(self) -> None:
         self._left = MESSAGES_MAX
@@ -80,7 +80,7 @@ class _Rewriter:
         self._left -= 1 + len(raw) // _BYTES_PER_MESSAGE + len(items) // 16
         if self._left < 0:
             raise ValueError(
-                f"a request that uses str in place of bin may have at most {MESSAGES_MAX} parts; send bin"
+                f"requests that encode bytes as str are limited to {MESSAGES_MAX} parts; use bin instead"
             )
         return items
 

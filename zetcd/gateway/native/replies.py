@@ -1,4 +1,4 @@
-"""Turns answers into frames of the native protocol."""
+"""Encodes responses as native protocol frames."""
 
 from __future__ import annotations
 
@@ -26,29 +26,32 @@ from zetcd.messages.client import ErrorBody, FrameType, GoAway, UnaryResponse, p
 from zetcd.messages.codec import UnionDecoder, encode
 from zetcd.messages.kv import DeleteRangeRequest, RangeResponse, TxnRequest
 
-#: A client's read requests are paused once this many response bytes are unacknowledged. A PONG acknowledges them.
+#: A client's read requests are paused once this many response bytes are unacknowledged. Clients acknowledge data by
+#: sending PONG.
 STREAM_WINDOW_BYTES: Final = 4 * 1024 * 1024
-#: Responses below this size do not count towards `STREAM_WINDOW_BYTES`, because their number is already limited.
+#: Responses smaller than this do not count toward `STREAM_WINDOW_BYTES`, because the number of responses is already
+#: limited.
 _COUNTED_BYTES_MIN: Final = 4 * 1024
-#: Error details are meant for people, and are truncated so that they never echo a client's input in full.
+#: Error details are only meant to be read by humans. They are truncated to avoid echoing a client's entire input.
 _DETAIL_CHARACTERS_MAX: Final = 300
 
 _decode_response: Final = UnionDecoder(UnaryResponse).decode
 
-# These are plain integers, because packing an IntEnum takes three times as long.
+# The frame types are stored as plain integers, because packing an IntEnum takes three times as long.
 _RES: Final = int(FrameType.RES)
 _PARTIAL: Final = int(FrameType.PARTIAL)
 _ERR: Final = int(FrameType.ERR)
 _PING: Final = int(FrameType.PING)
 _GOAWAY: Final = int(FrameType.GOAWAY)
-#: The number of bytes copied into a large frame per turn. A smaller response is sent at once.
+#: Number of bytes to copy into a large frame per event loop iteration. Responses smaller than this are sent
+#: immediately.
 TURN_BYTES_MAX: Final = 4 * 1024 * 1024
 
 
 class LargeFrames:
-    """The frames that are being built, oldest first.
+    """A queue of large frames under construction, oldest first.
 
-    The frame of a very large response is built over several turns, because copying a gigabyte takes a second.
+    Copying a gigabyte takes a second, so frames for very large responses are built over several event loop iterations.
     """
 
     def __init__(self) -> None:
@@ -58,12 +61,12 @@ class LargeFrames:
         self.left_bytes = 0
 
     def add(self, session: Session, chunks: list[memoryview]) -> None:
-        """Build a frame of these chunks for a session."""
+        """Queue chunks to be assembled into a single frame for ``session``."""
         self._waiting.append((session, deque(chunks)))
         self.left_bytes += sum([len(chunk) for chunk in chunks])
 
     def step(self) -> tuple[Session, bytes] | None:
-        """Copy the next part of the oldest frame. Return the frame once it is complete, if its session is open."""
+        """Copy the next part of the oldest frame. Return the frame if it is complete and its session is still open."""
         session, chunks = self._waiting[0]
         room = TURN_BYTES_MAX
         while chunks and (room > 0 or not session.is_open):
@@ -77,13 +80,13 @@ class LargeFrames:
         if chunks:
             return None
         self._waiting.popleft()
-        # CPython hands the buffer over without a copy.
+        # CPython returns the underlying buffer without copying it.
         frame, self._frame = self._frame.getvalue(), BytesIO()
         return (session, frame) if session.is_open else None
 
 
 def error_frame(request_id: int, error: ZetcdError) -> bytes:
-    """Return the ERR frame for ``error``. Request id 0 means that the error concerns the whole session."""
+    """Build the ERR frame for ``error``. A request id of 0 means that the error applies to the whole session."""
     body = ErrorBody(
         error.number, error.code, error.text, error.retry, error.detail[:_DETAIL_CHARACTERS_MAX]
     )
@@ -91,7 +94,7 @@ def error_frame(request_id: int, error: ZetcdError) -> bytes:
 
 
 def goaway_frame(session: Session, reason: str, reconnect_after_ms: int) -> bytes:
-    """Return the GOAWAY frame, which ends a session and identifies the requests that the server did not read."""
+    """Build a GOAWAY frame, which closes the session and tells the client which requests were never read."""
     first_unread_id = session.highest_request_id + 1
     # Request ids are unsigned, so the id may not fit in GOAWAY's signed field.
     if first_unread_id.bit_length() > 63:
@@ -112,26 +115,26 @@ class NativeReplies:
         *,
         traffic: Traffic,
     ) -> None:
-        """Start without frames; ``sessions`` is the gateway's table, by routing id."""
+        """Initialize with no queued frames. ``sessions`` is the gateway's session table, keyed by routing id."""
         self._sessions = sessions
         self._slow = slow or SlowRequests()
         self._audit = audit
         self._failures = failures or FailureLog()
         self._traffic = traffic
-        #: Time of the current turn, in monotonic seconds.
+        #: Monotonic time of the current event loop iteration, in seconds.
         self.now = 0.0
-        #: The outgoing (routing id, frame) pairs, in sending order.
+        #: Outgoing (routing id, frame) pairs, in the order they will be sent.
         self.frames: list[tuple[bytes, bytes]] = []
         self._large = LargeFrames()
-        #: The number of unanswered requests across all sessions.
+        #: Number of outstanding requests across all sessions.
         self.pending_count = 0
-        #: Returns the index of the last entry in the store.
+        #: Returns the index of the last log entry applied to the store.
         self._applied_index = applied_index
-        #: The number of failed requests, which is reported in the gateway's status.
+        #: Number of failed requests. Reported in the gateway's status.
         self.errors_count = 0
 
     def open(self, pending: Pending) -> None:
-        """Register a request as waiting for its response."""
+        """Register a request that is awaiting a response."""
         cast(Session, pending.owner).pending[pending.request_id] = pending
         self.pending_count += 1
 
@@ -150,7 +153,7 @@ class NativeReplies:
         return session.routing_id
 
     def answer(self, pending: Pending, response: Message) -> None:
-        """End the request with a response; a successful log-in sets the session's user."""
+        """Complete the request with a response. A successful login also sets the session's user."""
         if type(response) is AuthenticateResponse:
             cast(Session, pending.owner).token = response.token
         if not pending.is_open:
@@ -162,7 +165,7 @@ class NativeReplies:
         self._note(pending, response)
 
     def answer_encoded(self, pending: Pending, body: bytes | msgspec.Raw) -> None:
-        """End the request with an encoded response."""
+        """Complete the request with an already encoded response."""
         if not pending.is_open:
             return
         self._send(pending, body)
@@ -182,7 +185,7 @@ class NativeReplies:
             self._send_later(pending, [memoryview(body)])
             return
         routing_id = self._close(pending)
-        # Appending the encoded body directly to the header copies it only once.
+        # Append the encoded body directly to the header so that it is copied only once.
         frame = pack_frame(_RES, pending.request_id, body)
         self.frames.append((routing_id, frame))
         size, traffic = len(frame), self._traffic
@@ -199,7 +202,7 @@ class NativeReplies:
         self._large.add(cast(Session, pending.owner), [header, *chunks])
 
     def _note(self, pending: Pending, response: Message) -> None:
-        """Record a request in the audit log and the log of slow requests."""
+        """Record a request in the audit log and, if it was slow, in the slow request log."""
         if self._audit is not None:
             self._audit.answered(pending, response)
         if self.now - pending.started > self._slow.seconds_max:
@@ -214,17 +217,17 @@ class NativeReplies:
         return self._large.left_bytes
 
     def can_take(self, pending: Pending, now: float = 0.0) -> bool:
-        """Return whether the client has room for another response, which may be large."""
+        """Return whether the client can accept another, possibly large, response."""
         session = cast(Session, pending.owner)
         unread = session.stream_bytes_sent - session.stream_bytes_confirmed
         return unread < STREAM_WINDOW_BYTES and not session.outbox
 
     def taken_bytes(self, pending: Pending) -> int:
-        """Return a counter that increases whenever this request's client reads any response."""
+        """Return a counter that increases whenever the client reads response data, for this or any other request."""
         return cast(Session, pending.owner).stream_bytes_confirmed
 
     def answer_part(self, pending: Pending, part: RangeResponse) -> bool:
-        """Send part of a response. Return False if the client must read first; the caller then retries later."""
+        """Send part of a response. Return False if the client's queue is full and the caller should retry later."""
         if not pending.is_open:
             return True
         if not self.can_take(pending):
@@ -238,18 +241,18 @@ class NativeReplies:
         return True
 
     def _count(self, session: Session, size: int) -> None:
-        """Count the frame that was just queued towards the session's flow-control window."""
+        """Count a newly queued frame against the session's flow-control window."""
         before = session.stream_bytes_sent
         session.stream_bytes_sent += size
         quarter = STREAM_WINDOW_BYTES // 4
         if before // quarter != session.stream_bytes_sent // quarter:
-            # The reply to this PING confirms that the client has read everything before it.
+            # The reply to this PING will confirm that the client has read all earlier frames.
             ping_id = session.stream_bytes_sent
             session.stream_pings[ping_id] = session.stream_bytes_sent
             self.frames.append((session.routing_id, pack_frame(_PING, ping_id)))
 
     def fail(self, pending: Pending, error: ZetcdError) -> None:
-        """End the request with an error."""
+        """Fail the request with an error."""
         if pending.is_open:
             routing_id = self._close(pending)
             self.errors_count += 1
@@ -261,12 +264,12 @@ class NativeReplies:
                 self._slow.note(pending, self.now)
 
     def fail_encoded(self, pending: Pending, body: bytes | msgspec.Raw) -> None:
-        """End the request with an encoded `ErrorBody`."""
+        """Fail the request with an encoded `ErrorBody`."""
         if pending.is_open:
             routing_id = self._close(pending)
             self.errors_count += 1
             if bytes(body) == FENCED_BODIES[BELOW_FLOOR]:
-                # The client's PONG will prove that its later requests were sent after this index was applied.
+                # The client's PONG will prove that any requests that follow it were sent after this index was applied.
                 self.frames.append(
                     (routing_id, pack_frame(_PING, INDEX_PING | self._applied_index()))
                 )
@@ -286,7 +289,7 @@ class NativeReplies:
         self.frames.append((session.routing_id, frame))
 
     def take(self) -> list[tuple[bytes, bytes]]:
-        """Advance the current large frame, and return the frames produced since the last call."""
+        """Continue building the current large frame, and return the frames produced since the last call."""
         built = self._large.step() if self._large.left_bytes else None
         if built is not None:
             self.send(built[0], built[1])

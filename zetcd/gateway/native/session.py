@@ -1,4 +1,4 @@
-"""The gateway's state for one connected client."""
+"""Per-client session state for the native gateway."""
 
 from __future__ import annotations
 
@@ -8,19 +8,19 @@ from typing import Final
 from zetcd.common.keys.curve import KeyOwner
 from zetcd.gateway.pending import Pending
 
-#: The maximum number of frames queued for a client whose pipe is full. It allows for a burst, not a stalled client.
+#: Maximum number of frames to queue for a client whose pipe is full. This is sized to absorb a burst, not to
+#: accommodate a stalled client.
 OUTBOX_FRAMES_MAX: Final = 1_024
-#: The size limit of one client's queued frames. A single larger response is still queued.
+#: Maximum total size of a client's queued frames. A single response may exceed this limit.
 OUTBOX_BYTES_MAX: Final = 4 * 1024 * 1024
 
 
 class Session:
-    """One client, from its HELLO until it leaves, falls silent or breaks the protocol.
+    """A client session. It lasts from HELLO until the client disconnects, times out or violates the protocol.
 
     Invariants
-        - ``pending`` holds exactly the open entries, by request id.
-        - Frames leave in the order in which they were produced: while ``outbox`` is not empty, new
-          ones join it.
+        - ``pending`` contains all open requests and no others, keyed by request id.
+        - Frames are sent in the order they were produced. If ``outbox`` is not empty, new frames are appended to it.
     """
 
     __slots__ = (
@@ -54,14 +54,14 @@ class Session:
     ) -> None:
         self.routing_id = routing_id
         self.session_id = session_id
-        #: The name that the client reported, which is used only in logs.
+        #: The name reported by the client. Only used for logging.
         self.client = client
-        #: The owner of the key that encrypts the connection; None if it is unencrypted.
+        #: Owner of the key used to encrypt the connection, or None if the connection is unencrypted.
         self.owner = owner
-        #: The client's address without its port; empty if unknown.
+        #: The client's address without the port, or empty if unknown.
         self.address = ""
         self.is_open = True
-        #: These two fields are empty unless the session's writes can be fenced; see `zetcd.gateway.fencing`.
+        #: The fencing state, which is empty unless the session's writes can be fenced. See `zetcd.gateway.fencing`.
         self.fence_secret = b""
         self.write_id_start = b""
         #: The token of the logged-in user, or empty if there is none.
@@ -71,24 +71,24 @@ class Session:
         #: When the last unanswered PING was sent, in monotonic seconds.
         self.pinged_at = float("-inf")
         self.pending: dict[int, Pending] = {}
-        #: The highest id of any request that was read, whatever its outcome.
+        #: The highest request id read so far, regardless of the request's outcome.
         self.highest_request_id = 0
         self.outbox: deque[bytes] = deque()
         self.outbox_bytes = 0
-        #: The total bytes of large responses that have been sent.
+        #: Total size of the large responses sent so far.
         self.stream_bytes_sent = 0
-        #: The total bytes of large responses that the client has acknowledged.
+        #: Total size of the large responses that the client has acknowledged.
         self.stream_bytes_confirmed = 0
         #: Maps each PING id to the value of `stream_bytes_sent` when that PING was sent.
         self.stream_pings: dict[int, int] = {}
 
     @property
     def common_name(self) -> str:
-        """The user who owns the connection's key, or "" if there is none. It acts like a certificate's common name."""
+        """The user who owns the connection's key, or "" if there is none. Equivalent to a certificate's common name."""
         return "" if self.owner is None else self.owner.name
 
     def keep(self, frame: bytes) -> bool:
-        """Queue a frame until the client reads. Return False if the queue is full."""
+        """Queue a frame until the client is ready to receive it. Return False if the queue is full."""
         if self.outbox and (
             len(self.outbox) >= OUTBOX_FRAMES_MAX or self.outbox_bytes >= OUTBOX_BYTES_MAX
         ):

@@ -1,7 +1,7 @@
-"""Serves the native protocol's watch streams. Clients grant their own credit, and a refusal ends the stream.
+"""Serves native protocol watch streams. Clients grant credit themselves, and a rejected request closes its stream.
 
-All clients share one socket, so a single client cannot be stopped from sending. Its requests are queued in their
-streams instead. Its responses are queued here, and are sent a few at a time while its pipe has room.
+All clients share one socket, so backpressure cannot be applied to an individual client. Instead, requests are queued
+per stream. Responses are queued in this module and sent in small batches whenever the client's pipe has space.
 """
 
 from __future__ import annotations
@@ -23,21 +23,22 @@ from zetcd.messages.client import FrameType, WatchRequest, pack_frame
 from zetcd.messages.watch import WatchCloseRequest, WatchCreateRequest, WatchCredit
 
 _WATCH: Final = int(FrameType.WATCH)
-#: The limits on the frames and bytes sent to one client per turn. If the pipe is full, this amount still fits in
-#: the session's outbox, alongside other responses.
+#: Maximum number of frames and bytes sent to a client per event loop iteration. Even if the pipe is full, a batch of
+#: this size fits in the session's outbox along with other responses.
 _TURN_FRAMES_MAX: Final = OUTBOX_FRAMES_MAX // 2
 _TURN_BYTES_MAX: Final = OUTBOX_BYTES_MAX // 4
-#: The limit on the queued frames of all clients. Beyond it, the session with the most queued bytes is ended.
+#: Maximum total size of queued frames across all clients. When this is exceeded, the session with the largest backlog
+#: is closed.
 FRAME_BYTES_MAX: Final = 2 * WAITING_BYTES_MAX
-#: The memory overhead of a frame.
+#: The memory overhead of each queued frame, in bytes.
 _FRAME_OVERHEAD_BYTES: Final = 48
 
-#: Ends a session, and tells its client the reason.
+#: A callback that closes a session and sends the reason to the client.
 Dismiss = Callable[[Session, str], None]
 
 
 class _Client(WatchSession):
-    """The watch streams of one session."""
+    """The watch streams that belong to a single session."""
 
     def __init__(self, owner: WatchFrames, session: Session) -> None:
         super().__init__(session.session_id, session, 0, session.session_id)
@@ -56,30 +57,30 @@ class _Client(WatchSession):
         return self.frame_bytes + self.session.outbox_bytes
 
     def refuse(self, stream: Stream, error: ZetcdError) -> bool:
-        """End the stream."""
+        """Close the stream because one of its requests was rejected."""
         self._owner.end_stream(self.session, stream.stream_id, error)
         return True
 
     def revoke(self, stream: Stream, watch_id: WatchID, error: ZetcdError) -> None:
-        """End the stream."""
+        """Close the stream because one of its watchers was revoked."""
         self.refuse(stream, error)
 
     def interrupt(self) -> None:
-        """End the session."""
-        self._owner.dismiss(self.session, "watch restarted in the middle of a revision")
+        """Close the session because the watch actor restarted partway through a revision."""
+        self._owner.dismiss(self.session, "the watch actor restarted in the middle of a revision")
 
     def fail(self, error: ZetcdError) -> None:
-        """End the session."""
+        """Close the session, giving ``error`` as the reason."""
         self._owner.dismiss(self.session, str(error))
 
 
 class WatchFrames:
-    """The watch streams of all sessions of one native gateway."""
+    """Manages the watch streams for all of a native gateway's sessions."""
 
     def __init__(self, watches: Watches, dismiss: Dismiss) -> None:
         self._watches = watches
         self.dismiss = dismiss
-        #: The clients that have used a watch stream, by session id.
+        #: Clients that have used a watch stream, keyed by session id.
         self._clients: dict[int, _Client] = {}
         #: Clients that have frames waiting to be sent.
         self._sending: dict[_Client, None] = {}
@@ -96,7 +97,7 @@ class WatchFrames:
         return [client.session for client in self._clients.values() if client.streams]
 
     def session_closed(self, session: Session) -> None:
-        """Forget the session's streams, both here and in the watch actor."""
+        """Remove the session's streams from both the gateway and the watch actor."""
         client = self._clients.pop(session.session_id, None)
         if client is not None:
             self._watches.close(client)
@@ -111,14 +112,16 @@ class WatchFrames:
         """Handle a request or a credit grant. Both are ignored until a create request has opened the stream.
 
         Raises:
-            ZetcdError: the request is invalid; the caller ends the stream.
+            ZetcdError: the request is invalid. The caller must close the stream.
         """
         client, watches = self._client_of(session), self._watches
         stream = client.streams.get(stream_id)
         if stream is None and isinstance(request, WatchCredit):
             return
         if request.stream_id != stream_id:
-            raise BadFrame(f"stream id {request.stream_id} in a frame of stream {stream_id}")
+            raise BadFrame(
+                f"the request has stream id {request.stream_id}, but its frame is for stream {stream_id}"
+            )
         check_request(request)
         if stream is None:
             if isinstance(request, WatchCreateRequest):
@@ -139,7 +142,7 @@ class WatchFrames:
         self.keep(client, error_frame(stream_id, error))
 
     def end_leaderless(self) -> None:
-        """End the streams that require a leader."""
+        """Close all streams that require a leader."""
         for client in self._clients.values():
             for stream in [each for each in client.streams.values() if _needs_leader(each)]:
                 self.end_stream(client.session, stream.stream_id, NoLeader())
@@ -147,7 +150,7 @@ class WatchFrames:
     # --- watch → client ---------------------------------------------------------------------------
 
     def keep(self, client: _Client, frame: bytes) -> None:
-        """Queue a frame for `take`."""
+        """Queue a frame to be sent by a later call to `take`."""
         size = len(frame) + _FRAME_OVERHEAD_BYTES
         client.frames.append(frame)
         client.frame_bytes += size
@@ -155,7 +158,7 @@ class WatchFrames:
         self._sending[client] = None
 
     def take(self, frames: list[tuple[bytes, bytes]]) -> None:
-        """Add this turn's frames, each with its routing id, for the clients whose pipes are not full."""
+        """Append the next batch of (routing id, frame) pairs to ``frames``, skipping clients whose pipes are full."""
         if not self._sending:
             return
         for client in list(self._sending):
@@ -184,7 +187,7 @@ class WatchFrames:
 
     @property
     def can_send(self) -> bool:
-        """Whether `take` has any frame to send."""
+        """Whether `take` has any frames to send."""
         return bool(self._sending) and not all(each.session.outbox for each in self._sending)
 
 

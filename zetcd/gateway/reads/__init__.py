@@ -1,4 +1,5 @@
-"""The answers that a gateway reads from its store, each as a generator of short steps.
+"""Handlers for the reads that a gateway serves from its store. Each is a generator that runs in short steps.
 
-`zetcd.gateway.read_server` runs them: it gives each step a fresh view, and decides whose step is next.
+`zetcd.gateway.read_server` drives the generators. It decides which one runs next and gives each step a fresh view of
+the store.
 """

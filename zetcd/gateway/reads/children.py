@@ -1,6 +1,6 @@
 """Lists one level of the key hierarchy.
 
-For each child prefix, it counts a limited number of keys and skips the rest.
+The keys under each child prefix are counted up to a limit, and the rest are skipped.
 """
 
 from __future__ import annotations
@@ -16,7 +16,7 @@ from zetcd.gateway.reads.pages import COUNT_MAX, PAGE_WORK_MAX, STEP_WORK, Page,
 from zetcd.gateway.reads.turn import Slice, Slices, Turn
 from zetcd.messages.browse import Child, ChildrenRequest, ChildrenResponse
 
-#: The size charged for a child in addition to its key.
+#: Number of bytes that each child adds to the page size, in addition to its key.
 _CHILD_BYTES: Final = 32
 
 
@@ -30,7 +30,7 @@ def prefix_of(key: bytes, parent: bytes, separator: bytes) -> bytes:
         return b""
     start = len(parent)
     while not parent and key.startswith(separator, start):
-        # Leading separators belong to the first name.
+        # Leading separators are treated as part of the first path component.
         start += len(separator)
     found = key.find(separator, start)
     return b"" if found < 0 else key[: found + len(separator)]
@@ -75,7 +75,7 @@ class _Listing:
         self._prefix = b""
         self._count = 0
         self._scan: KeyScan | None = None
-        #: The bounds of the scan.
+        #: The lower and upper bounds of the key range being scanned.
         self._low = self._high = b""
         self._seek(self._first)
 
@@ -84,7 +84,10 @@ class _Listing:
         return self._scan is None
 
     def advance(self, *, may_stop: bool) -> None:
-        """Process the next batch of keys. With ``may_stop``, end the page instead if the scan has advanced."""
+        """Process the next batch of keys.
+
+        If ``may_stop`` is set and the scan has made progress, finish the page instead.
+        """
         scan = self._scan
         assert scan is not None
         if scan.is_done:
@@ -136,7 +139,7 @@ class _Listing:
             self._prefix = b""
 
     def _seek(self, key: bytes, *, is_end: bool = False) -> None:
-        """Start scanning the first readable range from this key. If there is none, the listing is complete."""
+        """Start scanning the first readable range at or after ``key``. If there is none, the listing is complete."""
         for low, high in () if is_end else self._readable:
             low = max(low, key)
             ends = [each for each in (high, self._end) if each is not None and each != TO_END]
@@ -148,7 +151,7 @@ class _Listing:
         self._scan = None
 
     def _stop(self, key: bytes) -> None:
-        """End the page before this key, without splitting a child prefix across two pages."""
+        """End the page before ``key``, without splitting a child prefix across two pages."""
         if self._prefix and key.startswith(self._prefix):
             behind = prefix_end(self._prefix)
             key = b"" if behind == TO_END else behind

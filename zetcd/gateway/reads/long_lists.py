@@ -1,10 +1,11 @@
-"""Keeps the long lists within responses encoded as MessagePack, and processes them in slices.
+"""Stores long response lists as encoded MessagePack and processes them in slices.
 
-A million keys as objects take hundreds of megabytes, and seconds to make or to encode. So in a *large response* such a
-list is a `msgspec.Raw`, in the field where a tuple would be. The native protocol sends it as it is, and the etcd API
-translates it slice by slice. `Pending.parts_bytes` marks a large response: it is the size of the encoded lists.
+A million keys take hundreds of megabytes as Python objects, and creating or encoding them takes seconds. A *large
+response* therefore stores such a list as a `msgspec.Raw` in place of the usual tuple. The native protocol sends the
+list unchanged, while the etcd API converts it one slice at a time. A large response is indicated by a nonzero
+`Pending.parts_bytes`, which is the size of the encoded lists.
 
-This module is not compiled, because the fields do not have their declared types.
+This module is not compiled, because it stores values that do not match the declared field types.
 """
 
 from __future__ import annotations
@@ -31,17 +32,17 @@ from zetcd.messages.kv import (
 )
 from zetcd.messages.lease import LeaseLeasesResponse, LeaseTimeToLiveResponse
 
-#: Responses of at least this size count as large.
+#: Size threshold for large responses.
 LARGE_BYTES: Final = 32 * 1024
 #: The maximum number of items in one slice.
 _SLICE_ITEMS: Final = 512
-#: A slice ends early when it reaches this size.
+#: A slice is cut short once it reaches this size.
 _SLICE_BYTES: Final = 256 * 1024
 
 #: The header of a MessagePack array with a 32-bit length.
 _ARRAY: Final = struct.Struct(">BI")
 _ARRAY_MARK: Final = 0xDD
-#: The first byte of an array of fewer than 16 items is this value plus the number of items.
+#: For arrays with fewer than 16 items, the first byte is this value plus the item count.
 _SHORT_ARRAY_MARK: Final = 0x90
 _WITH_LISTS: Final = (RangeResponse, TxnResponse, LeaseLeasesResponse, LeaseTimeToLiveResponse)
 _EMPTY: Final = msgspec.Raw(b"\x90")
@@ -50,12 +51,12 @@ T = TypeVar("T")
 
 
 class ResponseSize:
-    """The total size of the lists in one response."""
+    """Tracks the total size of the lists in a response."""
 
     def __init__(self, bytes_max: int) -> None:
         self._bytes_max = bytes_max
         self.bytes = 0
-        #: The size of the list items that are already encoded.
+        #: Size of the list items that have already been encoded.
         self.encoded_bytes = 0
 
     def add(self, size: int) -> None:
@@ -67,9 +68,9 @@ class ResponseSize:
         self.bytes += size
         if self.bytes > self._bytes_max:
             raise LimitReached(
-                f"the response has at least {self.bytes} bytes, and a response that is built in memory "
-                f"may have at most {self._bytes_max} ([gateway] write-response-bytes-max); ask for less "
-                "at a time, or use a plain range"
+                f"the response is at least {self.bytes} bytes, but the limit for responses built in memory is "
+                f"{self._bytes_max} ([gateway] write-response-bytes-max); request less data at a time, or use a "
+                "plain range request"
             )
 
 
@@ -77,14 +78,14 @@ class LongList(Generic[T]):
     """Collects list items as objects, and switches to encoding them once the response becomes large."""
 
     def __init__(self, size: ResponseSize) -> None:
-        """Start empty; ``size`` is shared by the lists of the response."""
+        """Create an empty list. ``size`` is shared by all lists in the same response."""
         self._size = size
         self._items: list[T] = []
         self._encoded = bytearray(_ARRAY.size)
         self._count = 0
 
     def extend(self, items: Sequence[T], size: int) -> None:
-        """Append items that total about ``size`` bytes. Raises `LimitReached` if the response becomes too large."""
+        """Append items totaling about ``size`` bytes. Raise `LimitReached` if the response becomes too large."""
         self._size.add(size)
         self._items += items
         if self._size.bytes >= LARGE_BYTES and self._items:
@@ -119,7 +120,7 @@ def chunks_of(value: object) -> list[memoryview]:
 
 
 class _Source:
-    """A file-like reader that does not copy its whole content."""
+    """A file-like reader over a buffer that avoids copying the entire buffer."""
 
     def __init__(self, content: memoryview) -> None:
         self._content = content
@@ -169,7 +170,7 @@ _decode_outline: Final = msgspec.msgpack.Decoder(_DeleteRange | _Txn).decode
 
 
 def large_response(body: bytes | msgspec.Raw) -> ResponseOp:
-    """Decode the apply actor's response to a transaction or a deletion, leaving its lists of keys encoded."""
+    """Decode a transaction or delete response from the apply actor, leaving its key lists encoded."""
     return _response_of(_decode_outline(body))
 
 

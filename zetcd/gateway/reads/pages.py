@@ -1,6 +1,7 @@
-"""Page limits and request validation for the listings of names, changes, leases and sizes.
+"""Page limits and request validation for listing key names, changes, leases and sizes.
 
-A page ends early instead of exceeding a limit or the caller's budget, and says where the next one starts.
+A page is cut short if it would otherwise exceed a limit or the caller's budget. The response indicates where the next
+page starts.
 """
 
 from __future__ import annotations
@@ -22,26 +23,26 @@ from zetcd.messages.browse import (
 
 ITEMS_DEFAULT: Final = 100
 ITEMS_MAX: Final = 500
-#: The maximum number of keys counted for one prefix or lease.
+#: Maximum number of keys to count per prefix or lease.
 COUNT_MAX: Final = 100
-#: The work limit of one step, in the units of `zetcd.core.mvcc.reading`.
+#: Work budget per step, in the units defined by `zetcd.core.mvcc.reading`.
 STEP_WORK: Final = 1_000
-#: The work limit of a whole page.
+#: Work budget for an entire page.
 PAGE_WORK_MAX: Final = 4_000
-#: Size limit of a page. It keeps the page's JSON below 50 KB, including base64 and field names.
+#: Maximum page size. This keeps the JSON response under 50 KB, including base64 encoding and field names.
 _PAGE_BYTES_MAX: Final = 32_000
 _SEPARATOR_BYTES_MAX: Final = 8
 _CONTAINS_BYTES_MAX: Final = 1_024
 
-#: The (start, end) of each range that the caller may read, in ascending order. An end of None is unbounded.
+#: The (start, end) ranges that the caller may read, in ascending order. An end of None means no upper bound.
 Readable: TypeAlias = list[tuple[bytes, bytes | None]]
 
 
 class Page:
-    """The remaining capacity of one page."""
+    """Tracks the remaining capacity of a page."""
 
     def __init__(self, limit: int, meter: Meter) -> None:
-        """Start empty, for ``limit`` items at most."""
+        """Create an empty page with room for at most ``limit`` items."""
         self._meter = meter
         self._items_max = limit or ITEMS_DEFAULT
         self._bytes_max = min(_PAGE_BYTES_MAX, meter.budget.response_bytes or _PAGE_BYTES_MAX)
@@ -53,7 +54,7 @@ class Page:
         return self._bytes_max - self._meter.response_bytes
 
     def add(self, size: int) -> bool:
-        """Count an item of this size, unless the page is full.
+        """Reserve space for an item of the given size. Return False if the page is full.
 
         Raises:
             LimitReached: the first item alone exceeds the caller's budget.
@@ -65,7 +66,7 @@ class Page:
         return True
 
     def visit(self) -> bool:
-        """Charge for one visited key, or return False if the caller's budget is used up."""
+        """Count one scanned key against the caller's budget. Return False if the budget is used up."""
         if 0 < self._meter.budget.keys <= self._meter.keys:
             return False
         self._meter.visit(1)
@@ -102,11 +103,9 @@ def check_page(request: PageRequest) -> None:
 
 
 def _check_start(start: bytes) -> None:
-    """Check that ``start`` has the format of a previous page's ``next``: an index key followed by an entry."""
+    """Check that ``start`` is a well-formed ``next`` cursor, which is an index key followed by an index entry."""
     if start and not 0 < len(start) - ENTRY_BYTES <= LONG_BYTES:
-        limit = (
-            f"0 or in {ENTRY_BYTES + 1}..{ENTRY_BYTES + LONG_BYTES}: pass next of the previous page"
-        )
+        limit = f"0 or in {ENTRY_BYTES + 1}..{ENTRY_BYTES + LONG_BYTES}; use the 'next' value from the previous page"
         raise InvalidArgument(field="length of start", value=len(start), limit=limit)
 
 

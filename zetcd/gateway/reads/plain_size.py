@@ -1,4 +1,4 @@
-"""Estimates how large the store becomes without compression, so that a downgrade that would not fit is refused."""
+"""Estimates the uncompressed size of the store, so that a downgrade can be rejected if the data would not fit."""
 
 from __future__ import annotations
 
@@ -11,25 +11,28 @@ from zetcd.core.mvcc.backend import Backend, ReadTransaction, Table
 from zetcd.core.mvcc.compression import RATIO_MAX, plain_size
 from zetcd.errors import NotCapable
 
-#: The number of record bytes read in one step.
+#: Number of record bytes to read per step.
 _STEP_BYTES: Final = 512 * 1024
-#: The minimum number of bytes that a record counts as within a step.
+#: Each record counts as at least this many bytes toward the per-step limit.
 _RECORD_COST_BYTES: Final = 1024
-#: Upper bound on what LMDB's headers, the row's key and encryption add to a record.
+#: Upper bound on the per-record overhead from LMDB headers, the row key and encryption.
 _OVERHEAD_BYTES: Final = 72
-#: The largest factor by which decompression can grow the store. It is twice the compression ratio, because a record
-#: just over half a page takes a whole page.
+#: Maximum factor by which the store can grow when decompressed. This is twice the compression ratio, because a record
+#: slightly larger than half a page occupies a whole page.
 _GROWTH_MAX: Final = 2 * RATIO_MAX
-#: The share of the quota that the converted store may fill; the rest is left for writes.
+#: Fraction of the quota that the converted store may use. The remainder is headroom for writes.
 _FILL_MAX: Final = 0.9
 _MIB: Final = 1024 * 1024
 
 
 class DowngradeRoom:
-    """Checks whether the store would fit in its quota after decompression, by scanning the history in steps."""
+    """Scans the key history incrementally to check whether the decompressed store would fit within its quota."""
 
     def __init__(self, quota_bytes: int, conclude: Callable[[NotCapable | None], None]) -> None:
-        """``conclude`` receives the refusal, or None if the store will fit. A quota of 0 or less is unlimited."""
+        """Set up the check. ``conclude`` is called with an error, or with None if the store will fit.
+
+        A quota of 0 or less means no limit.
+        """
         self._quota_bytes = quota_bytes
         self._conclude = conclude
         self._next_key = b"\0"
@@ -45,7 +48,7 @@ class DowngradeRoom:
         return True
 
     def _read_more(self, transaction: ReadTransaction) -> bool:
-        """Add up how much the next batch of records grows when decompressed. Return whether more records remain."""
+        """Add up how much the next batch of records would grow if decompressed. Return whether more records remain."""
         done = 0
         for key, record in (
             transaction.table(Table.REV).left_compressed().scan(self._next_key, None)
@@ -64,13 +67,14 @@ class DowngradeRoom:
         wanted = (int(needed / _FILL_MAX) // _MIB + 1) * _MIB
         return NotCapable(
             f"the target version does not compress values, so the store would grow from {used_bytes} to about "
-            f"{needed} bytes, and quota-backend-bytes is {self._quota_bytes}. Compact the store, or raise the "
-            f"quota of every member to at least {wanted}; each disk also needs room for the larger store"
+            f"{needed} bytes, but quota-backend-bytes is {self._quota_bytes}. Compact the store, or raise the "
+            f"quota on every member to at least {wanted}. Each member also needs enough disk space for the "
+            "larger store"
         )
 
 
 def _growth(stored_bytes: int, plain_bytes: int) -> int:
-    """Return the most extra bytes that a record can need when it is stored uncompressed and unsplit."""
+    """Return an upper bound on the extra space needed to store a record without compressing or splitting it."""
     page, size = mmap.PAGESIZE, plain_bytes + _OVERHEAD_BYTES
     if 2 * size > page:
         return -(-size // page) * page - stored_bytes

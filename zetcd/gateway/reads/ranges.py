@@ -1,7 +1,7 @@
-"""Executes ranges and read-only transactions in steps. All steps of a request read the same revision.
+"""Executes range requests and read-only transactions incrementally, reading at a single revision throughout.
 
-A range is sent in parts as it is read. A transaction's response is a single message in both protocols, so it is
-collected in memory, up to the size limit for responses that are built whole.
+A range is sent in parts as it is read. A transaction response is a single message in both protocols, so it is built in
+memory and is subject to the size limit for in-memory responses.
 """
 
 from __future__ import annotations
@@ -32,22 +32,23 @@ from zetcd.messages.kv import (
     TxnResponse,
 )
 
-#: The number of keys in a range's first chunk. Later chunks double only while they are small in bytes, so that
-#: large values do not make a step slow.
+#: Number of keys in the first chunk of a range. The count doubles for later chunks only as long as their byte size
+#: remains small, so that large values do not slow down a step.
 _CHUNK_KEYS_FIRST: Final = 64
 _CHUNK_KEYS_MAX: Final = 1_024
-#: A page of up to this many keys is read as one chunk, if its size allows. Kubernetes asks for 500.
+#: A page of up to this many keys is read as a single chunk if it is small enough. Kubernetes requests 500 keys per
+#: page.
 _PAGE_KEYS_MAX: Final = 512
-#: The memory overhead of a key as a Python object.
+#: Memory overhead of representing a key as a Python object.
 _KEY_OBJECT_BYTES: Final = 200
-#: The work limit of one step of a transaction.
+#: Work budget for each step of a transaction.
 _TXN_STEP_COST: Final = 500
 
 
 class EncodedRange(RangeResponse, frozen=True):
-    """A whole or partial range response with ``encoded_kvs`` instead of ``kvs``. It is used only within a gateway.
+    """A full or partial range response that uses ``encoded_kvs`` instead of ``kvs``. Internal to the gateway.
 
-    Its keys are encoded as they are read, for recipients that only pass them on.
+    The keys are encoded as they are read. This form is meant for recipients that only forward the keys.
     """
 
     #: The keys, each encoded by `GatewayOptions.encode_key`.
@@ -55,7 +56,7 @@ class EncodedRange(RangeResponse, frozen=True):
 
 
 class _Chunks:
-    """Reads a range in chunks, and charges each chunk against the request's budget."""
+    """Reads a range in chunks, counting each chunk against the request's budget."""
 
     def __init__(
         self, turn: Turn, request: RangeRequest, meter: Meter, encoded: EncodedKeys | None = None
@@ -88,10 +89,10 @@ class _Chunks:
 def read_range(
     turn: Turn, request: RangeRequest, meter: Meter, encoded: EncodedKeys | None = None
 ) -> Slices:
-    """Read a range, and send it in parts if it is large. With ``encoded``, the parts may be `EncodedRange`s.
+    """Read a range, sending it in parts if it is large. If ``encoded`` is set, parts may be `EncodedRange`s.
 
-    The last key is sent in the final message, as in etcd. kube-apiserver stops reading a stream when its page is
-    full, and would otherwise never see the revision and the count.
+    As in etcd, the last key is sent in the final message. kube-apiserver stops reading the stream once its page is
+    full, so it would otherwise never see the revision and count.
     """
     header = turn.header()
     chunks = _Chunks(turn, request, meter, encoded)
@@ -127,7 +128,7 @@ def _response(
 
 
 def read_txn(turn: Turn, pending: Pending, request: TxnRequest, meter: Meter) -> Slices:
-    """Execute a transaction of comparisons and ranges. Small operations share a step."""
+    """Execute a read-only transaction. Several small operations may be combined into one step."""
     cost = 0
     for step in _TxnReading(turn, request, meter).steps(pending):
         cost += step.cost
@@ -137,7 +138,7 @@ def read_txn(turn: Turn, pending: Pending, request: TxnRequest, meter: Meter) ->
 
 
 class _TxnReading:
-    """One read-only transaction."""
+    """Executes a single read-only transaction."""
 
     def __init__(self, turn: Turn, request: TxnRequest, meter: Meter) -> None:
         self._turn = turn
@@ -147,7 +148,7 @@ class _TxnReading:
         self._size = ResponseSize(turn.whole_bytes_max)
 
     def steps(self, pending: Pending) -> Iterator[Slice]:
-        """Evaluate the comparisons, then read the ranges of the chosen branch."""
+        """Evaluate the comparisons, then read the ranges in the selected branch."""
         succeeded = True
         for compare in self._request.compare:
             succeeded = yield from self._holds(compare)
@@ -155,7 +156,7 @@ class _TxnReading:
                 break
         branch = self._request.success if succeeded else self._request.failure
         ranges = [self._pinned(each) for each in branch if isinstance(each, RangeRequest)]
-        assert len(ranges) == len(branch), "a write in a read-only transaction"
+        assert len(ranges) == len(branch), "a read-only transaction must not contain writes"
         responses: list[RangeResponse] = []
         for each in ranges:
             responses.append((yield from self._range(each)))  # noqa: PERF401 - no yield in a comprehension
@@ -163,10 +164,11 @@ class _TxnReading:
         yield Slice(1, TxnResponse(self._header, succeeded, tuple(responses)), True)
 
     def _pinned(self, request: RangeRequest) -> RangeRequest:
-        """Return the range with an explicit revision, or raise an error if that revision cannot be read."""
+        """Pin a range request to an explicit revision. Raise an error if that revision is not available."""
         revision: Revision = request.revision or self._header.revision
         if revision < 0:
-            # This matches etcd, although the same range outside a transaction would read the current revision.
+            # etcd also fails here, although the same range request outside a transaction would read the current
+            # revision.
             raise Compacted
         if revision > self._header.revision:
             raise FutureRev
@@ -174,7 +176,7 @@ class _TxnReading:
         return replace(request, revision=revision)
 
     def _holds(self, compare: Compare) -> Generator[Slice, None, bool]:
-        """Return whether a condition holds for its key, or for every key of its range."""
+        """Return whether a comparison is true for its key, or for every key in its range."""
         is_of_values = compare.target is CompareTarget.VALUE
         request = RangeRequest(
             compare.key, compare.range_end, 0, self._header.revision, keys_only=not is_of_values

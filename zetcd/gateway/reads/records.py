@@ -1,7 +1,7 @@
 """Serves reads other than ranges: hashes, leases and their keys, key changes, alarms, users, roles and limits.
 
-Only keys have a history. A multi-step listing of leases, lease keys, users or roles includes every item that
-existed throughout. An item that was added or removed meanwhile may or may not appear.
+Only keys are versioned. A multi-step listing of leases, lease keys, users or roles includes every item that exists for
+the duration of the listing. Items added or removed while it is running may or may not appear.
 """
 
 from __future__ import annotations
@@ -52,29 +52,31 @@ from zetcd.messages.cluster import AlarmRequest, AlarmResponse, AlarmType, HashK
 from zetcd.messages.lease import LeaseLeasesResponse, LeaseTimeToLiveResponse
 from zetcd.messages.limits import LimitListResponse
 
-#: The number of records, leases or keys read in one step.
+#: Number of records, leases or keys to read per step.
 STEP_RECORDS: Final = 1_000
-#: The sort key of a lease: its granted TTL, then its id, which is offset to make it non-negative.
+#: Sort key for leases: the granted TTL followed by the id. The id is offset to make it non-negative.
 _LEASE_ORDER: Final = struct.Struct(">QQ")
 _ID_SHIFT: Final = 2**63
 _ID_BYTES: Final = 9
 
-#: A callback that raises an error unless the caller may read these keys. It is not used if all keys are readable.
+#: A callback that raises an error unless the caller may read the given keys. Not used if the caller may read all keys.
 KeyCheck = Callable[[list[bytes]], None]
-#: The number of a lease's keys read at once for a restricted caller. It is small, because most may be unreadable.
+#: Number of lease keys to fetch at a time for a caller with restricted permissions. This is kept small because the
+#: caller might not have access to most of them.
 _SEEK_KEYS: Final = 8
-#: The fixed size charged for each lease.
+#: Fixed number of bytes that each lease adds to the page size.
 _LEASE_BYTES: Final = 80
-#: The fixed size charged for each key of a lease.
+#: Fixed number of bytes that each attached key adds to the page size.
 _KEY_BYTES: Final = 4
-#: The work charged for a long key. It must be read from its record, which may be as large as a request.
+#: The cost of reading a long key, in work units. Long keys must be read from their records, and a record can be as
+#: large as a request.
 _LONG_KEY_WORK: Final = 250
 _LEASE_WORK: Final = 8
 _CHANGE_BYTES: Final = 100
 
 
 def hash_history(turn: Turn, request: HashKVRequest) -> Slices:
-    """Compute the HashKV response in steps."""
+    """Compute the HashKV response incrementally."""
     hash_kv = HashKV(request.revision)
     while (result := hash_kv.step(turn.transaction, records_max=STEP_RECORDS)) is None:
         yield Slice(2 * STEP_RECORDS)
@@ -82,7 +84,7 @@ def hash_history(turn: Turn, request: HashKVRequest) -> Slices:
 
 
 def _lease_batches(turn: Turn) -> Iterator[list[Lease]]:
-    """Yield all leases in batches, reading each batch in the current turn's transaction."""
+    """Yield all leases in batches. Each batch is read using the current event loop iteration's transaction."""
     start = b""
     while True:
         stored = turn.transaction.table(Table.LEASE).scan(start, None)
@@ -95,7 +97,7 @@ def _lease_batches(turn: Turn) -> Iterator[list[Lease]]:
 
 
 def _key_batches(turn: Turn, lease: LeaseID) -> Iterator[tuple[list[bytes], int]]:
-    """Yield a lease's keys in batches, each with its cost. A full batch uses up a whole step."""
+    """Yield a lease's keys in batches, along with each batch's cost. A full batch uses an entire step's budget."""
     start = b""
     while True:
         table = turn.transaction.table(Table.LEASE_KEYS)
@@ -111,7 +113,7 @@ def _key_batches(turn: Turn, lease: LeaseID) -> Iterator[tuple[list[bytes], int]
 
 
 def list_leases(turn: Turn, pending: Pending, meter: Meter, check: KeyCheck | None) -> Slices:
-    """List the leases by granted TTL and then id. The caller must be allowed to read all of their keys."""
+    """List all leases, sorted by granted TTL and then by id. The caller must have read access to all attached keys."""
     header = turn.header()
     if check is not None:
         yield from _check_keys_of_leases(turn, meter, check)
@@ -174,14 +176,14 @@ def list_keys_of_lease(
 
 
 def list_alarms(turn: Turn, request: AlarmRequest) -> Slices:
-    """List the alarms; there are never more than two for each member."""
+    """List the alarms. There are at most two per member."""
     alarms = load_alarms(turn.transaction)
     wanted = [each for each in alarms if request.alarm in (AlarmType.NONE, each.alarm)]
     yield Slice(1, AlarmResponse(turn.header(), tuple(wanted)), True)
 
 
 def answer_about_users(turn: Turn, question: user_answers.Question) -> Slices:
-    """Answer a query about users and roles. Only administrators can create them or list them all."""
+    """Handle a query about users or roles. Only administrators can create users and roles or list all of them."""
     names: list[str] = []
     response: Message
     if isinstance(question, UserListRequest):
@@ -217,9 +219,9 @@ def list_limits(turn: Turn) -> Slices:
 def list_lease_page(
     turn: Turn, request: LeasePageRequest, meter: Meter, readable: Readable
 ) -> Slices:
-    """List one page of leases in one step.
+    """List one page of leases in a single step.
 
-    A caller with restricted permissions sees only the leases that have a key which it may read.
+    Callers with restricted permissions only see leases with at least one key that they can read.
     """
     reading = _LeaseReading(turn, Page(request.limit, meter), readable)
     leases: list[ListedLease] = []
@@ -247,7 +249,10 @@ class _LeaseReading:
         self.is_spent = False
 
     def add(self, lease_id: LeaseID, keys_max: int, leases: list[ListedLease]) -> bool:
-        """Add a lease to the page if the caller may see it. Return False if it must go on the next page."""
+        """Add a lease to the page if it is visible to the caller.
+
+        Return False if it has to be deferred to the next page.
+        """
         is_first = not self.work
         keys, is_partial = self._keys_of(lease_id)
         if self.is_spent and is_partial and not is_first:
@@ -268,7 +273,7 @@ class _LeaseReading:
         return True
 
     def _keys_of(self, lease_id: LeaseID) -> tuple[list[bytes], bool]:
-        """Return the first readable keys of a lease, and whether it may have further ones."""
+        """Return the first few readable keys attached to a lease, and whether there may be more."""
         keys: list[bytes] = []
         self.work += _LEASE_WORK
         for place in self._places(lease_id):
@@ -286,7 +291,7 @@ class _LeaseReading:
         return keys, False
 
     def _places(self, lease_id: LeaseID) -> Iterator[bytes]:
-        """Yield a lease's index keys within the readable ranges, and an empty key for each seek to the next range."""
+        """Yield a lease's index keys that fall within the readable ranges. Yield b"" when seeking to the next range."""
         table, packed = self._turn.transaction.table(Table.LEASE_KEYS), pack_lease(lease_id)
         count = COUNT_MAX + 1 if self._reads_all else _SEEK_KEYS
         start = b""
@@ -304,7 +309,7 @@ class _LeaseReading:
 
 
 def list_changes(turn: Turn, request: HistoryRequest, meter: Meter) -> Slices:
-    """List the changes of one key from its index entries, and estimate when each was applied."""
+    """List the changes to a key based on its index entries, and estimate when each change was applied."""
     view, page = turn.view, Page(request.limit, meter)
     meter.visit(1)
     changes: list[KeyChange] = []
@@ -328,7 +333,7 @@ def list_changes(turn: Turn, request: HistoryRequest, meter: Meter) -> Slices:
 
 
 def _entries(view: View, request: HistoryRequest) -> list[bytes]:
-    """Return the requested index entries plus one more. Compacted entries that await removal are skipped."""
+    """Return the requested index entries plus one extra. Entries that are compacted but not yet removed are skipped."""
     compacted = view.state.compact_revision
     before = request.before or view.state.current_revision + 1
     bound = entry_bound(max(before - 1, compacted))

@@ -14,17 +14,17 @@ from zetcd.gateway.reads.turn import Slice, Slices, Turn
 from zetcd.gateway.reads.walk import STEP_WORK, Walk
 from zetcd.messages.browse import FoundKey, SearchRequest, SearchResponse
 
-#: The size charged for a matching key in addition to its bytes.
+#: Number of bytes that each match adds to the page size, in addition to its key.
 _FOUND_BYTES: Final = 48
 
 
 def search_keys(turn: Turn, request: SearchRequest, meter: Meter, readable: Readable) -> Slices:
-    """Return one page of the keys that match a search."""
+    """Return one page of search results."""
     turn.view.resolve_revision(request.revision)
     walk = Walk(turn, request.prefix, request.start, meter, readable)
     search = _Search(turn, request, Page(request.limit, meter))
     yield from walk.steps(search.visit, has_history=False)
-    # A compaction may have removed the requested revision meanwhile.
+    # The requested revision may have been compacted during the scan.
     turn.view.resolve_revision(request.revision)
     response = SearchResponse(
         turn.header(), tuple(search.found), meter.keys, walk.next, walk.keys_left()
@@ -54,7 +54,7 @@ class _Search:
         return len(entries), work
 
     def _listed(self, key: bytes, newest: bytes) -> FoundKey | None:
-        """Return a key's state at the request's revision, or None if the key is not to be listed."""
+        """Return a key's state at the requested revision, or None if the key should be omitted."""
         request, view = self._request, self._turn.view
         entry: bytes | None = newest
         if request.revision and newest < entry_bound(request.revision):

@@ -1,7 +1,7 @@
-"""Adds up the keys and bytes of each child of a prefix, for one page.
+"""Computes key counts and byte totals for each child of a prefix, one page at a time.
 
-The keys of a child are adjacent, so only the child that is being counted takes memory.
-`zetcd.api.sizes` adds up the pages.
+Each child's keys are contiguous, so only the child currently being counted needs to be tracked in memory.
+`zetcd.api.sizes` combines the results from multiple pages.
 """
 
 from __future__ import annotations
@@ -20,12 +20,12 @@ from zetcd.gateway.reads.turn import Slice, Slices, Turn
 from zetcd.gateway.reads.walk import STEP_WORK, Walk
 from zetcd.messages.browse import ChildSize, SizesRequest, SizesResponse
 
-#: The size charged for a child in addition to its key.
+#: Number of bytes that each child adds to the page size, in addition to its key.
 _CHILD_BYTES: Final = 96
 
 
 def measure_children(turn: Turn, request: SizesRequest, meter: Meter, readable: Readable) -> Slices:
-    """Return one page of the sizes of a prefix's children."""
+    """Return one page of size statistics for the children of a prefix."""
     walk = Walk(turn, request.prefix, request.start, meter, readable)
     sums = _Sums(turn, request, Page(ITEMS_MAX, meter))
     yield from walk.steps(sums.visit, has_history=True)
@@ -54,7 +54,7 @@ class _Sums:
         self._is_full = False
 
     def visit(self, entries: list[Found], is_continued: bool) -> tuple[int, int]:
-        """Count entries until a step's work is done, or the page has no room for another child."""
+        """Count entries until the step's work budget is used up or the page has no room for another child."""
         record_of = self._turn.view.record
         keys, live_bytes, old_revisions, history_bytes = self.total
         previous = entries[0][0] if is_continued else b""
@@ -80,13 +80,13 @@ class _Sums:
         return taken, work
 
     def _open(self, key: bytes) -> bool:
-        """Start counting the child that contains this key, unless the page has no room to list it."""
+        """Start counting the child that contains ``key``, unless the page is full."""
         self.close()
         request = self._request
         if len(key) <= PLAIN_BYTES_MAX:
             prefix = prefix_of(key, request.prefix, request.separator)
         else:
-            # The index is not sorted beyond this many bytes of a key, so longer names are cut here.
+            # The index is only sorted on this many leading bytes of each key, so longer names are truncated.
             head = key[: max(PLAIN_BYTES_MAX, len(request.prefix))]
             prefix = prefix_of(head, request.prefix, request.separator) or head
         name = prefix or key
@@ -98,7 +98,7 @@ class _Sums:
         return True
 
     def close(self, *, is_last: bool = False) -> None:
-        """Finish the current child.
+        """Finish counting the current child.
 
         A page always lists its first and last child, because their keys may continue on adjacent pages.
         """

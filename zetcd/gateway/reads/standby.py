@@ -1,4 +1,4 @@
-"""Answers the replicators of another cluster, which ask for this cluster's role, its users and its leases."""
+"""Serves requests from another cluster's replicators for this cluster's role, users and leases."""
 
 from __future__ import annotations
 
@@ -26,13 +26,14 @@ from zetcd.messages.standby import (
     UsersResponse,
 )
 
-#: How long a reported conflict is remembered. A replicator reports it again every 2 s while it lasts.
+#: How long to remember a reported conflict. Replicators repeat the report every 2 s for as long as the conflict
+#: persists.
 _REPORTED_SECONDS: Final = 6.0
 _NUMBER: Final = struct.Struct(">q")
 
 
 class RoleReads:
-    """Answers `ClusterRoleRequest`, and remembers the conflict that its caller reports."""
+    """Handles `ClusterRoleRequest` and records any conflict that the caller reports."""
 
     def __init__(self) -> None:
         self._reported = Counterpart()
@@ -56,7 +57,7 @@ class RoleReads:
         yield Slice(1, response, True)
 
     def reported(self, now: float) -> Counterpart | None:
-        """Return the conflict that another cluster has reported lately."""
+        """Return the conflict recently reported by another cluster, if any."""
         return self._reported if now < self._until else None
 
 
@@ -64,7 +65,7 @@ def list_granted_ttls(turn: Turn, request: GrantedTTLsRequest) -> Slices:
     """Look up the granted TTL of each lease."""
     if len(request.ids) % _NUMBER.size:
         raise InvalidArgument(
-            f"ids has {len(request.ids)} bytes, must be a multiple of {_NUMBER.size}"
+            f"the ids field is {len(request.ids)} bytes long, but its length must be a multiple of {_NUMBER.size}"
         )
     ttls: list[bytes] = []
     for (lease_id,) in _NUMBER.iter_unpack(request.ids):
@@ -78,7 +79,7 @@ def list_granted_ttls(turn: Turn, request: GrantedTTLsRequest) -> Slices:
 
 
 def list_users(turn: Turn) -> Slices:
-    """List users, roles and limits at one auth revision. The list starts again if they change meanwhile."""
+    """List users, roles and limits at a single auth revision, starting over if they change during the listing."""
     while True:
         state = AuthTables(turn.transaction).state()
         users: list[User] = []

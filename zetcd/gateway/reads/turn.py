@@ -1,4 +1,4 @@
-"""The inputs and outputs of one step of a read."""
+"""Input and output types for the steps of an incremental read."""
 
 from __future__ import annotations
 
@@ -18,25 +18,25 @@ from zetcd.messages.base import Message
 from zetcd.messages.kv import ResponseHeader
 
 _SAMPLES_MAX: Final = 4_096
-#: For this long after it finds a leader, a member is assumed to be still catching up.
+#: A member is assumed to still be catching up for this long after it discovers a leader.
 _SETTLE_SECONDS: Final = 5
 
 
 class Moment(NamedTuple):
-    """Bounds on a member's revision at a given time, derived from its samples."""
+    """Lower and upper bounds for a member's revision at a given time, based on recorded samples."""
 
     #: A lower bound on the store's revision, or 0 if the time is before the first sample.
     revision: Revision
     #: An upper bound on the store's revision, or 0 if none is known.
     revision_max: Revision
-    #: Time of the first sample, in seconds since 1970.
+    #: Unix time of the first sample, in seconds.
     known_since: int
 
 
 class RevisionTimes:
-    """Samples the revision over time in bounded memory. Older samples are further apart.
+    """Samples the store's revision over time using bounded memory. Older samples are spaced further apart.
 
-    The samples record when the store had each revision, because the store itself has no timestamps.
+    The store itself has no timestamps, so these samples are used to map between revisions and times.
 
     >>> times = RevisionTimes()
     >>> for second, revision in ((100, 7), (110, 7), (112, 9)):
@@ -49,12 +49,12 @@ class RevisionTimes:
         self._revisions = array("q")
         #: When each sampled revision was first seen, or 0 if unknown.
         self._firsts = array("q")
-        #: When each sampled revision was last seen as the newest, or 0 if unknown.
+        #: The last time each sampled revision was seen to be current, or 0 if unknown.
         self._lasts = array("q")
         self._settled_at = 0
 
     def note(self, revision: Revision, second: int, *, has_leader: bool) -> None:
-        """Record the store's revision at this Unix time, in seconds."""
+        """Record the store's revision at the given Unix time, in seconds."""
         revisions = self._revisions
         if not has_leader or not revisions:
             self._settled_at = second + _SETTLE_SECONDS
@@ -70,13 +70,13 @@ class RevisionTimes:
             self._lasts[-1] = second
 
     def between(self, revision: Revision) -> tuple[int, int]:
-        """Return the earliest and the latest time at which a revision may have been applied, each 0 if unknown."""
+        """Return the earliest and latest times at which a revision could have been applied. An unknown bound is 0."""
         place = bisect_left(self._revisions, revision)
         earliest = self._lasts[place - 1] if place else 0
         return earliest, self._firsts[place] if place < len(self._firsts) else 0
 
     def at(self, second: int) -> Moment | None:
-        """Return bounds on the store's revision at the start of this second, or None if there is no sample."""
+        """Return bounds for the store's revision at the start of the given second, or None if there are no samples."""
         revisions = self._revisions
         if not revisions:
             return None
@@ -87,38 +87,41 @@ class RevisionTimes:
 
 
 class Slice(NamedTuple):
-    """The result of one step of a read."""
+    """The result of a single read step."""
 
-    #: Work done, as `zetcd.core.mvcc.reading` counts it.
+    #: Amount of work done, in the units defined by `zetcd.core.mvcc.reading`.
     cost: int
-    #: The response or a part of it, or None if there is nothing to send yet.
+    #: A complete or partial response, or None if there is nothing to send yet.
     response: Message | None = None
     is_last: bool = False
-    #: The memory that the read holds until its next step.
+    #: Amount of memory that the read retains until its next step.
     held_bytes: int = 0
 
 
-#: A read that runs in steps. A step must not use the view or the transaction of an earlier step.
+#: An incremental read. A step must not reuse the view or transaction from an earlier step.
 Slices = Iterator[Slice]
 
 
 class Turn:
-    """The state that a gateway's reads share. The view and the transaction are valid until the turn ends."""
+    """State shared by a gateway's reads.
+
+    The view and transaction are only valid for the current event loop iteration.
+    """
 
     def __init__(self, limits: GatewayConfig) -> None:
         self.term: Term = 0
         self.transaction: ReadTransaction
         self.view: View
-        #: Size of one fragment of a range.
+        #: Fragment size for range responses.
         self.fragment_bytes = limits.fragment_bytes
-        #: Memory limit for one sort, or for a response that is built whole.
+        #: Memory limit for a single sort, or for a response that is built entirely in memory.
         self.memory_bytes_max = limits.read_memory_bytes_max
         self.whole_bytes_max = limits.write_response_bytes_max
-        #: Whether reads hold so much memory in total that they should send their results early.
+        #: Whether the combined memory usage of all reads is high enough that they should flush their results early.
         self.is_memory_short = False
         self.list_counts = ListCounts()
         self.recent = RecentKeys()
-        #: The encoder for keys; None if this gateway's protocol takes no encoded keys.
+        #: The key encoder, or None if this gateway's protocol does not accept pre-encoded keys.
         self.encoded: EncodedKeys | None = None
         self.times = RevisionTimes()
 

@@ -1,10 +1,12 @@
-"""Scans the readable index entries under a prefix, to produce one page of sizes or search results.
+"""Scans the readable index entries under a prefix to produce one page of sizes or search results.
 
 Invariants
-    - A visitor sees whole keys, and only those that the caller may read. The same holds for ``next``, which is the
-      index key and the entry that were visited last.
-    - No revision is held, so a compaction cannot end a walk. Each key is seen as it is when its turn comes.
-    - Keys come in the order of the index: those that share their first 470 bytes are adjacent, in any order.
+    - Visitors receive full keys, and only keys that the caller is allowed to read. ``next`` consists of the last
+      visited index key and entry, so it also refers only to a readable key.
+    - A walk is not pinned to a revision, so compaction cannot interrupt it. Each key is seen in whatever state it has
+      when the walk reaches it.
+    - Keys are visited in index order. Keys that share their first 470 bytes are adjacent, but their relative order is
+      unspecified.
 """
 
 from __future__ import annotations
@@ -24,26 +26,28 @@ from zetcd.core.watch.interval import prefix_end
 from zetcd.gateway.reads.pages import Readable
 from zetcd.gateway.reads.turn import Slice, Slices, Turn
 
-#: The work limit of one step, in the units of `zetcd.core.mvcc.reading`.
+#: Work budget per step, in the units defined by `zetcd.core.mvcc.reading`.
 STEP_WORK: Final = 200
-#: The work limit of a whole page.
+#: Work budget for an entire page.
 PAGE_WORK: Final = 50_000
-#: The cost reported for each step. It is half of a turn's limit, so writes never wait for more than two steps.
+#: The cost reported for each step. This is half the budget of an event loop iteration, so writes never wait for more
+#: than two steps.
 _STEP_COST: Final = 2_000
 _BATCH_ENTRIES: Final = 200
 _SEEK_WORK: Final = 4
-#: The number of ranges that are sampled to estimate the remaining keys.
+#: Number of ranges to sample when estimating how many keys remain.
 _ESTIMATED_RANGES: Final = 8
-#: The number of keys that are sampled at the edges of each range.
+#: Number of keys to sample at the edges of each range.
 _ESTIMATED_KEYS: Final = 2_048
 
-#: A callback for a batch of (key, index entry) pairs. Its second argument is true if the first key continues the
-#: previous batch. It returns the number of entries accepted and the work done. If it accepts none, the page ends.
+#: A callback that processes a batch of (key, index entry) pairs. The second argument is true if the batch starts with
+#: the key on which the previous batch ended. The callback returns the number of entries it accepted and the amount of
+#: work it did. Accepting no entries ends the page.
 Visitor: TypeAlias = Callable[[list[Found], bool], tuple[int, int]]
 
 
 class Walk:
-    """Scans the index for one page."""
+    """Scans the index to produce a single page."""
 
     def __init__(
         self, turn: Turn, prefix: bytes, start: bytes, meter: Meter, readable: Readable
@@ -53,18 +57,18 @@ class Walk:
         self._meter = meter
         self._prefix = prefix
         self._allowed = Ranges((low, high or FROM_KEY) for low, high in readable)
-        #: The last index key and entry that the walk has passed.
+        #: The walk's current position: the last index key and entry that were visited or skipped.
         self._place, self._entry = start[:-ENTRY_BYTES], start[-ENTRY_BYTES:]
         spans = _index_spans(prefix, readable)
         self._spans = deque(each for each in spans if each[1] is None or self._place < each[1])
         self._visited = b""
         self._wanted = _BATCH_ENTRIES
         self._work = 0
-        #: The start of the next page, or empty if this page is the last.
+        #: Where the next page starts, or empty if this is the last page.
         self.next = b""
 
     def steps(self, visit: Visitor, *, has_history: bool) -> Slices:
-        """Visit the newest entry of each key. With ``has_history``, visit all entries, newest first."""
+        """Visit the newest index entry for each key. If ``has_history`` is set, visit all entries, newest first."""
         step_end = STEP_WORK
         while self._spans and not self.next:
             if self._work >= step_end:
@@ -77,10 +81,10 @@ class Walk:
                 self._spans.popleft()
 
     def keys_left(self) -> int:
-        """Estimate how many live keys follow this page."""
+        """Estimate the number of live keys that remain after this page."""
         total = 0
         for low, high in list(self._spans)[:_ESTIMATED_RANGES]:
-            # Skip ranges with longer bounds, because their counts could include keys that the caller may not read.
+            # Skip ranges with long boundary keys, because their counts could include keys that the caller may not read.
             if max(len(low), len(high or b"")) < PLAIN_BYTES_MAX:
                 first = max(low, self._place + b"\0")
                 total += self._turn.view.count_some(first, high, None, _ESTIMATED_KEYS)[0]
@@ -96,7 +100,7 @@ class Walk:
         )
 
     def _advance(self, entries: list[Found], visit: Visitor) -> None:
-        """Visit or skip the leading entries, or end the page before them."""
+        """Visit or skip the entries at the start of a batch, or stop before them if the page is complete."""
         found = self._readable(entries)
         taken = 1
         if found:
@@ -134,7 +138,7 @@ class Walk:
 
 
 def _index_spans(prefix: bytes, readable: Readable) -> Readable:
-    """Return the parts of the index that hold the readable keys with a prefix."""
+    """Return the index ranges that contain the readable keys under ``prefix``."""
     end = prefix_end(prefix)
     spans: Readable = []
     for low, high in readable:

@@ -1,1 +1,1 @@
-"""Turns the bytes of client connections into calls, and answers into bytes."""
+"""Decodes data from client connections into calls, and encodes the responses."""

@@ -1,7 +1,7 @@
 """Connects the gRPC transport to asyncio's sockets and timers.
 
-All decisions are made in `zetcd.gateway.transport.grpc`. A turn of the event loop collects the input from every
-socket, hands it to the application as one batch, and writes once to each connection.
+All protocol logic is in `zetcd.gateway.transport.grpc`. Each event loop iteration collects the input from every socket,
+passes it to the application as a single batch, and performs one write per connection.
 """
 
 from __future__ import annotations
@@ -19,72 +19,72 @@ from zetcd.common.name_lookup import shown_address
 from zetcd.gateway.transport.grpc import Event, Output, Transport, connection_of
 from zetcd.gateway.transport.stream_requests import RequestStreams
 
-#: Sending DATA pauses when the socket's write buffer exceeds this size.
+#: The server stops sending DATA frames when the socket's write buffer exceeds this size.
 WRITE_BUFFER_BYTES_HIGH: Final = 256 * 1024
 #: Sending resumes when the socket's write buffer drains to this size.
 WRITE_BUFFER_BYTES_LOW: Final = 64 * 1024
-#: Size limit of one read from a socket: about 2,000 of the smallest gRPC calls.
+#: Maximum number of bytes per socket read. This is enough for about 2,000 minimal gRPC calls.
 READ_BYTES_MAX: Final = 64 * 1024
 #: How long a closing connection may take to flush its output.
 CLOSE_SECONDS_MAX: Final = 5.0
-#: How long a rejected client has to read the rejection.
+#: How long a rejected connection remains open so that the client can read the error.
 REFUSAL_SECONDS: Final = 0.5
 #: The maximum number of connections waiting to be accepted.
 BACKLOG: Final = 4096
 
-#: A callback that takes over a non-HTTP/2 connection, given the socket and the bytes received so far.
+#: A callback that takes over a non-HTTP/2 connection. It receives the socket and the bytes read so far.
 TakeOver = Callable[[asyncio.Transport, bytes], None]
 
 
-#: The type of a transport's events.
+#: The event type that a transport produces.
 E = TypeVar("E")
-#: The event type of an interface that only consumes events.
+#: The contravariant event type, for interfaces that only consume events.
 E_contra = TypeVar("E_contra", contravariant=True)
 
 
 class Application(Protocol[E_contra]):
-    """The interface of the code that serves calls."""
+    """The interface that an application implements in order to serve calls."""
 
     def handle(self, events: Sequence[E_contra], now: float) -> None:
-        """Handle the events of one turn. Responses may be passed to the transport now or later."""
+        """Handle the events from one event loop iteration. Responses may be passed to the transport now or later."""
 
 
 class SocketTransport(Protocol[E]):
-    """The protocol logic between sockets and application; see `zetcd.gateway.transport.grpc.Transport`."""
+    """The protocol layer between the sockets and the application; see `zetcd.gateway.transport.grpc.Transport`."""
 
-    #: Byte counters for all connections.
+    #: Total bytes received and sent across all connections.
     received_bytes: int
     sent_bytes: int
 
     @property
     def handshake_timeout(self) -> float:
-        """The timeout of the TLS handshake, in seconds."""
+        """The TLS handshake timeout, in seconds."""
         ...
 
     @property
     def has_events(self) -> bool:
-        """Whether `take_events` would return something."""
+        """Whether there are pending events for `take_events` to return."""
         ...
 
     @property
     def has_output(self) -> bool:
-        """Whether `take_output` may return something."""
+        """Whether there may be pending output for `take_output` to return."""
         ...
 
     def receive(self, number: int, raw: bytes, now: float) -> bytes | None:
-        """Consume bytes. If the connection uses another protocol, return all of its bytes so far."""
+        """Process received data. If the client is using a different protocol, return everything received so far."""
         ...
 
     def lost(self, number: int) -> None:
-        """Forget a connection whose socket is gone."""
+        """Remove a connection whose socket has closed."""
         ...
 
     def pause(self, number: int, now: float) -> None:
-        """Note that the socket is full."""
+        """Pause output because the socket's write buffer is full."""
         ...
 
     def resume(self, number: int) -> None:
-        """Note that the socket has room again."""
+        """Resume output after the socket's write buffer has drained."""
         ...
 
     def drain(self, now: float, grace_seconds: float) -> None:
@@ -92,15 +92,15 @@ class SocketTransport(Protocol[E]):
         ...
 
     def take_events(self) -> list[E]:
-        """Return the events since the last call."""
+        """Return and clear the pending events."""
         ...
 
     def take_output(self) -> list[Output]:
-        """Return the output to write."""
+        """Return the data to write to the sockets."""
         ...
 
     def next_timer(self) -> float | None:
-        """Return when `handle_timer` should next be called."""
+        """Return the time at which `handle_timer` should next be called."""
         ...
 
     def handle_timer(self, now: float) -> None:
@@ -109,14 +109,14 @@ class SocketTransport(Protocol[E]):
 
 
 class SocketServer(Generic[E]):
-    """Runs the listeners and sockets of one transport on one event loop.
+    """Manages a transport's listeners and sockets on an event loop.
 
-    An exception raised while a connection is admitted or read ends only that connection (`defects`). Any other
-    exception reaches the loop's exception handler, which must end the process.
+    An exception raised while accepting or reading from a connection closes only that connection (see `defects`). Any
+    other exception propagates to the event loop's exception handler, which must terminate the process.
 
     Invariants:
-        - `_connections` has an entry for every number that `transport` knows.
-        - A turn is scheduled whenever `transport` has events or output.
+        - `_connections` has an entry for every connection that is registered with `transport`.
+        - Processing is scheduled on the event loop whenever `transport` has pending events or output.
     """
 
     def __init__(  # noqa: PLR0913 - its collaborators
@@ -130,7 +130,7 @@ class SocketServer(Generic[E]):
         on_accept: Callable[[], None] | None = None,
         read_bytes_max: int = READ_BYTES_MAX,
     ) -> None:
-        """Start without listeners. ``take_over``, if given, receives the connections that use another protocol."""
+        """Create a server with no listeners. Connections that use another protocol go to ``take_over``, if given."""
         self.transport = transport
         self._application = application
         self._loop = loop
@@ -139,16 +139,17 @@ class SocketServer(Generic[E]):
         self._listeners: list[asyncio.AbstractServer] = []
         #: An optional callback that decides whether to accept each new connection.
         self.admits: Callable[[asyncio.Transport], bool] | None = None
-        #: An optional callback that returns the user of a connection's certificate, or "" if it has none.
+        #: An optional callback that returns the user identified by a connection's certificate, or "" if there is none.
         self.user_of: Callable[[asyncio.Transport], str] | None = None
         self.defects = defects or Defects()
-        #: An optional callback that is called for each connection before its handshake.
+        #: An optional callback that runs for each new connection, before the handshake.
         self.on_accept = on_accept
-        #: The number of bytes parsed from one connection before other connections are served.
+        #: Maximum number of bytes to parse from one connection before serving other connections.
         self.read_bytes_max = read_bytes_max
         self._is_turn_due = False
         self._timer: asyncio.Handle | None = None
-        #: When the timer is due. uvloop's handle does not report this for a timer that is due immediately.
+        #: The time at which the timer fires. It is tracked here because uvloop's handle does not report it for a timer
+        #: that is due immediately.
         self._timer_at = float("inf")
         self._is_idle = asyncio.Event()
         self._is_idle.set()
@@ -162,7 +163,7 @@ class SocketServer(Generic[E]):
         *,
         protocol: Callable[[], asyncio.Protocol] | None = None,
     ) -> None:
-        """Serve a bound TCP or Unix socket, with TLS if a context is given."""
+        """Accept connections on a bound TCP or Unix socket, using TLS if ``context`` is given."""
         timeout = self.transport.handshake_timeout if context else None
         create = (
             self._loop.create_unix_server
@@ -179,7 +180,7 @@ class SocketServer(Generic[E]):
         self._listeners.append(server)
 
     def remote_of(self, number: int) -> str:
-        """Return a connection's client address, or "" if the connection is closed or has none."""
+        """Return a connection's remote address, or "" if the connection is closed or has no address."""
         connection = self._connections.get(number)
         peer = connection.socket.get_extra_info("peername") if connection is not None else None
         return shown_address(peer) if isinstance(peer, tuple) else ""
@@ -194,7 +195,7 @@ class SocketServer(Generic[E]):
         return released
 
     def new_protocol(self) -> asyncio.Protocol:
-        """Return the asyncio protocol for a new connection. Listeners that are created elsewhere use this."""
+        """Create the asyncio protocol for a new connection. Externally created listeners use this as their factory."""
         return SocketConnection(self)
 
     def connect(self, connection: SocketConnection[E], now: float) -> int | None:
@@ -202,12 +203,12 @@ class SocketServer(Generic[E]):
         raise NotImplementedError
 
     def socket_of(self, token: int) -> asyncio.Transport | None:
-        """Return a call's socket, which provides the peer's address and certificate."""
+        """Return the socket for a call, which gives access to the peer's address and certificate."""
         connection = self._connections.get(connection_of(token))
         return None if connection is None else connection.socket
 
     async def stop(self, grace_seconds: float) -> None:
-        """Stop accepting connections, drain the open ones, and abort those that remain."""
+        """Stop accepting connections, drain the open ones, and abort any that do not close in time."""
         for listener in self._listeners:
             listener.close()
         self._listeners.clear()
@@ -221,16 +222,19 @@ class SocketServer(Generic[E]):
             self._timer.cancel()
             self._timer = None
 
-    # --- turns ----------------------------------------------------------------------------------
+    # --- event processing -----------------------------------------------------------------------
 
     def wake(self) -> None:
-        """Schedule a turn. Call this after answering outside of `Application.handle`."""
+        """Schedule processing of pending events and output. Call this after responding outside `Application.handle`."""
         if not self._is_turn_due:
             self._is_turn_due = True
             self._loop.call_soon(self._turn)
 
     def flush(self) -> None:
-        """Write the responses made outside of `Application.handle` now. Any remainder follows in later turns."""
+        """Immediately write any responses produced outside `Application.handle`.
+
+        Remaining output is written in later event loop iterations.
+        """
         self._write()
         if self.transport.has_events or self.transport.has_output:
             self.wake()
@@ -240,14 +244,15 @@ class SocketServer(Generic[E]):
         events = self.take_events()
         try:
             if events:
-                # ``_is_turn_due`` stays set so that no extra turn is scheduled, since this one writes all responses.
+                # Leave ``_is_turn_due`` set while the handler runs. All responses are flushed below, so there is no
+                # need to schedule another iteration.
                 self._application.handle(events, self._loop.time())
         finally:
             self._is_turn_due = False
         self.flush()
 
     def take_events(self) -> list[E]:
-        """Return this turn's events for the application."""
+        """Return the pending events for the application."""
         return self.transport.take_events()
 
     def _write(self) -> None:
@@ -274,10 +279,10 @@ class SocketServer(Generic[E]):
         self.transport.handle_timer(self._loop.time())
         self.wake()
 
-    # --- callbacks of the connections -----------------------------------------------------------
+    # --- connection callbacks -------------------------------------------------------------------
 
     def connected(self, connection: SocketConnection[E]) -> None:
-        """Accept a new connection, if it is admitted and the connection limit allows it."""
+        """Accept a new connection if it passes the admission check and the connection limit has not been reached."""
         if self.admits is not None and not self.admits(connection.socket):
             # Closing is delayed so that the client can read the TLS alert.
             self._loop.call_later(REFUSAL_SECONDS, connection.socket.close)
@@ -304,27 +309,27 @@ class SocketServer(Generic[E]):
             self._take_over(connection.socket, foreign + connection.take_unread())
 
     def paused(self, connection: SocketConnection[E]) -> None:
-        """Note that a socket is full."""
+        """Notify the transport that a socket's write buffer is full."""
         self.transport.pause(connection.number, self._loop.time())
         self._set_timer()
 
     def resumed(self, connection: SocketConnection[E]) -> None:
-        """Note that a socket has room again."""
+        """Notify the transport that a socket's write buffer has drained."""
         self.transport.resume(connection.number)
         self.wake()
 
     def disconnected(self, connection: SocketConnection[E]) -> None:
-        """Note that a socket is gone."""
+        """Notify the transport that a socket has closed."""
         self.transport.lost(connection.number)
         self._forget(connection)
         self.wake()
 
     def soon(self, callback: Callable[[], None]) -> None:
-        """Call back after the other connections have had their turn."""
+        """Schedule ``callback`` to run after the other connections have been served."""
         self._loop.call_soon(callback)
 
     def abort_later(self, connection: SocketConnection[E]) -> None:
-        """Abort a connection later if it cannot flush its remaining output."""
+        """Schedule a connection to be aborted in case it cannot flush its remaining output in time."""
         self._loop.call_later(CLOSE_SECONDS_MAX, connection.socket.abort)
 
     def _forget(self, connection: SocketConnection[E]) -> None:
@@ -334,7 +339,7 @@ class SocketServer(Generic[E]):
 
 
 class SocketConnection(asyncio.Protocol, Generic[E]):
-    """The asyncio protocol of one socket."""
+    """The asyncio protocol for a single socket."""
 
     __slots__ = ("_server", "_unread", "number", "socket")
 
@@ -343,13 +348,13 @@ class SocketConnection(asyncio.Protocol, Generic[E]):
         #: The connection's number in `Transport`, or 0 if it has not been accepted.
         self.number = 0
         self.socket: asyncio.Transport
-        #: Bytes that are received but not yet parsed. The socket is not read while any remain.
+        #: Data that has been received but not parsed yet. Reading from the socket is paused until this queue is empty.
         self._unread: deque[bytes] = deque()
         if server.on_accept is not None:
             server.on_accept()
 
     def connection_made(self, transport: asyncio.BaseTransport) -> None:
-        # Both event loops provide a full transport, although uvloop's class does not declare it.
+        # Both event loop implementations pass a complete transport, although uvloop's class is not declared as one.
         self.socket = transport  # type: ignore[assignment]
         try:
             self._server.connected(self)
@@ -357,7 +362,7 @@ class SocketConnection(asyncio.Protocol, Generic[E]):
             self._fail("a handshake", error)
 
     def data_received(self, data: bytes) -> None:
-        """Parse one slice of the received bytes now, and the rest in later turns."""
+        """Parse the first slice of the received data, and defer the rest to later event loop iterations."""
         size = self._server.read_bytes_max
         if len(data) <= size and not self._unread:
             self._parse(data)
@@ -369,7 +374,7 @@ class SocketConnection(asyncio.Protocol, Generic[E]):
             self._read_on()
 
     def _read_on(self) -> None:
-        """Parse the next slice of input, unless the connection has closed or was handed to another server."""
+        """Parse the next slice of input, unless the connection has been closed or handed over to another server."""
         if self._unread:
             self._parse(self._unread.popleft())
         if self._unread:
@@ -389,7 +394,7 @@ class SocketConnection(asyncio.Protocol, Generic[E]):
         self._server.defects.contain(what, error)
 
     def take_unread(self) -> bytes:
-        """Return the unparsed bytes, for another protocol that takes over the socket."""
+        """Remove and return the unparsed data so that another protocol can take over the socket."""
         unread = b"".join(self._unread)
         self._unread.clear()
         self.socket.resume_reading()
@@ -406,14 +411,14 @@ class SocketConnection(asyncio.Protocol, Generic[E]):
         self._server.disconnected(self)
 
     def close(self) -> None:
-        """Close the socket once its output is flushed. The transport has already forgotten the connection."""
+        """Close the socket once its output has been flushed. The transport has already removed the connection."""
         if self.socket.get_write_buffer_size():
             self._server.abort_later(self)
         self.socket.close()
 
 
 class GrpcServer(SocketServer[Event]):
-    """Serves gRPC, and forwards the plain HTTP requests that arrive alongside it."""
+    """Serves gRPC and forwards any plain HTTP requests that arrive on the same connections."""
 
     _requests: RequestStreams | None = None
 
@@ -427,10 +432,10 @@ class GrpcServer(SocketServer[Event]):
         return self.transport
 
     def serve_requests(self, adopt: TakeOver) -> None:
-        """Pass each plain HTTP request to ``adopt`` as its own HTTP/1.1 connection."""
+        """Pass each plain HTTP request to ``adopt`` as a separate HTTP/1.1 connection."""
         self._requests = RequestStreams(self._grpc, adopt, self.socket_of, self.wake)
 
     def take_events(self) -> list[Event]:
-        """Return this turn's events for the application, without those of plain HTTP requests."""
+        """Return the pending events for the application, excluding those that belong to plain HTTP requests."""
         events = self.transport.take_events()
         return events if self._requests is None else self._requests.take(events, self.defects)

@@ -1,4 +1,4 @@
-"""Serves HTTP/1.1 sockets, both those that the gRPC server hands over and those of HTTP-only listeners."""
+"""Serves HTTP/1.1 connections that are handed over by the gRPC server or accepted by HTTP-only listeners."""
 
 from __future__ import annotations
 
@@ -16,11 +16,11 @@ class HttpServer(SocketServer[HttpEvent]):
     async def listen_on(
         self, listener: socket.socket, surface: Surface, context: ssl.SSLContext | None = None
     ) -> None:
-        """Serve a bound socket that speaks nothing but HTTP/1.1."""
+        """Accept connections on a bound socket that serves only HTTP/1.1."""
         await self.listen(listener, context, protocol=lambda: _HttpConnection(self, surface))
 
     def adopt(self, taken: asyncio.Transport, data: bytes) -> None:
-        """Take over a client connection. ``data`` holds the bytes that were already received."""
+        """Take over a client connection. ``data`` contains the bytes that have already been received."""
         connection = _HttpConnection(self, Surface.CLIENT)
         taken.set_protocol(connection)
         connection.connection_made(taken)
@@ -38,7 +38,7 @@ class HttpServer(SocketServer[HttpEvent]):
 
 
 class _HttpConnection(SocketConnection[HttpEvent]):
-    """The asyncio protocol of one HTTP socket, which also records the paths that its listener serves."""
+    """The asyncio protocol for an HTTP socket. It also records which paths the socket's listener serves."""
 
     __slots__ = ("surface",)
 

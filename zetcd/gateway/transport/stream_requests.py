@@ -1,8 +1,8 @@
 """Serves plain HTTP requests that arrive on HTTP/2 streams, by presenting each as an HTTP/1.1 connection.
 
-Clients that offer both protocols over TLS, such as curl, Prometheus, browsers and proxies, get HTTP/2. The rules
-for non-gRPC requests are implemented only once, for HTTP/1.1. Each stream therefore looks like a socket to the
-HTTP/1.1 server, and h11 translates between the two protocols.
+Clients that offer both HTTP/1.1 and HTTP/2 over TLS, such as curl, Prometheus, browsers and proxies, end up using
+HTTP/2. However, the handling of non-gRPC requests is implemented only for HTTP/1.1. Each stream is therefore presented
+to the HTTP/1.1 server as a socket, and h11 translates between the two protocols.
 
     HTTP/2 ─ Transport ─► RequestStreams ─► StreamSocket ─ HTTP/1.1 ─► HttpServer
 """
@@ -29,9 +29,9 @@ from zetcd.gateway.transport.grpc import (
 )
 from zetcd.gateway.transport.grpc.head import REQUEST
 
-#: The connection-specific headers of HTTP/1.1, which HTTP/2 forbids (RFC 9113 §8.2.2).
+#: Connection-specific HTTP/1.1 headers that are forbidden in HTTP/2 (RFC 9113 §8.2.2).
 _OF_CONNECTIONS: Final = frozenset({b"connection", b"keep-alive", b"transfer-encoding"})
-#: The HTTP/1.1 server is paused when more than this many bytes are queued here.
+#: Output from the HTTP/1.1 server is paused when more than this many bytes are queued for a stream.
 _PENDING_BYTES_MAX: Final = 256 * 1024
 #: A callback that takes over a connection, given the socket and the bytes received so far.
 Adopt = Callable[[asyncio.Transport, bytes], None]
@@ -47,7 +47,7 @@ class RequestStreams:
         socket_of: Callable[[int], asyncio.Transport | None],
         wake: Callable[[], None],
     ) -> None:
-        """Hand requests to ``adopt``; ``wake`` schedules the sending of their output."""
+        """Set up forwarding of requests to ``adopt``. ``wake`` is called whenever there is output to send."""
         self.transport = transport
         self.wake = wake
         self._adopt = adopt
@@ -56,7 +56,7 @@ class RequestStreams:
         transport.serve_requests()
 
     def take(self, events: list[Event], defects: Defects) -> list[Event]:
-        """Handle the events of plain HTTP requests, and return the other events."""
+        """Handle the events that belong to plain HTTP requests, and return the remaining events."""
         if not self._streams and not self.transport.has_new_requests():
             return events
         others: list[Event] = []
@@ -95,15 +95,15 @@ class RequestStreams:
             stream.lose()
 
     def forget(self, token: int) -> None:
-        """Forget a stream that has ended."""
+        """Remove a stream that has ended."""
         self._streams.pop(token, None)
 
 
 class StreamSocket(asyncio.Transport):
-    """Presents one request to the HTTP/1.1 server as a socket."""
+    """An adapter that makes an HTTP/2 request look like a socket to the HTTP/1.1 server."""
 
     def __init__(self, streams: RequestStreams, token: int, socket: asyncio.Transport) -> None:
-        """Start before the request is read. ``socket`` is the socket of the whole HTTP/2 connection."""
+        """Create the adapter for a new request. ``socket`` belongs to the underlying HTTP/2 connection."""
         super().__init__()
         self._streams = streams
         self._token = token
@@ -120,7 +120,7 @@ class StreamSocket(asyncio.Transport):
     # --- from the client ------------------------------------------------------------------------
 
     def translate(self, fields: Sequence[tuple[str, str]]) -> bytes:
-        """Translate the request's headers to HTTP/1.1. If that is impossible, refuse the request and return b""."""
+        """Translate the request headers to HTTP/1.1. If translation fails, reject the request and return b""."""
         pseudo = {name: value for name, value in fields if name.startswith(":")}
         headers = [each for each in fields if each[0][0] != ":" and each[0] not in ("te", "expect")]
         names = {name for name, _ in headers}
@@ -151,13 +151,14 @@ class StreamSocket(asyncio.Transport):
         try:
             raw = self._machine.send(event)
         except h11.LocalProtocolError:
-            # The body exceeds what its method or length allows, or the response has already been sent.
+            # Either the body is longer than the request's method or declared length allows, or the response has already
+            # been sent.
             return
         if raw:
             self._protocol.data_received(raw)
 
     def lose(self) -> None:
-        """Note that the client has gone."""
+        """Handle a client disconnect."""
         self._end()
 
     # --- from the server ------------------------------------------------------------------------
@@ -183,7 +184,7 @@ class StreamSocket(asyncio.Transport):
         self.send_waiting()
 
     def send_waiting(self) -> None:
-        """Send as much queued output as fits."""
+        """Send as much queued output as the stream can accept."""
         while self._pending:
             if self._streams.transport.send_bytes(self._token, self._pending[0]) is Sent.FULL:
                 break
@@ -205,7 +206,7 @@ class StreamSocket(asyncio.Transport):
             protocol.resume_writing()
 
     def close(self) -> None:
-        """End the stream. If the response is incomplete, the client is notified."""
+        """Close the stream, notifying the client if the response is incomplete."""
         if self._is_closed:
             return
         if not self._has_ended:
@@ -233,7 +234,7 @@ class StreamSocket(asyncio.Transport):
         if self._protocol is not None:
             asyncio.get_running_loop().call_soon(self._protocol.connection_lost, None)
 
-    # --- other methods of a socket - --------------------------------------------------------------
+    # --- remaining socket methods -----------------------------------------------------------------
 
     def get_extra_info(self, name: str, default: Any = None) -> Any:  # noqa: ANN401
         """Return information about the connection, such as its addresses or its certificate."""
@@ -252,19 +253,19 @@ class StreamSocket(asyncio.Transport):
         self._streams.transport.hold(self._token)
 
     def resume_reading(self) -> None:
-        """Undo `pause_reading`."""
+        """Resume replenishing the stream's flow-control window."""
         self._streams.transport.release(self._token)
         self._streams.wake()
 
     def set_write_buffer_limits(self, high: int | None = None, low: int | None = None) -> None:
-        """Ignore the requested limits, because the stream has its own."""
+        """Do nothing, because the stream enforces its own buffer limits."""
 
     def get_write_buffer_size(self) -> int:
         """Return the size of the queued output."""
         return self._pending_bytes
 
     def is_closing(self) -> bool:
-        """Whether the request is over."""
+        """Return whether the request has ended."""
         return self._is_closed
 
 

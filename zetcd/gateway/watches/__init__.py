@@ -1,13 +1,14 @@
-"""The watch streams of a gateway: those of both protocols, and those of locks and elections.
+"""Manages a gateway's watch streams for both client protocols, as well as for locks and elections.
 
-The watch actor does the watching. A gateway passes requests one way and responses the other, and decides who may watch.
-Each protocol extends `WatchSession` with its encoding, its credit, and whether a refusal ends a watcher or its stream.
+Watches are implemented by the watch actor. The gateway authorizes them and relays requests and responses. Each protocol
+subclasses `WatchSession` to define its encoding, its flow-control credit, and whether a rejection cancels only the
+watcher or the entire stream.
 
     a request ─► waits in its stream ─► read index ─► gate, limits, permissions ─► `take` ─► watch
                                         (from now)    (creations only)
     a response ◄─ `WatchSession.send` ◄─ permissions, if they have changed ◄─ `deliver` ◄─ watch
 
-Requests of one stream keep their order. Sessions take turns, and so do the streams of a session. A stream waits while
-its next watcher awaits a decision, while too many of its requests have no answer, and while the watch actor accepts
-no more messages.
+Requests on the same stream are processed in order. Sessions are served round-robin, as are the streams within a
+session. A stream is blocked while its next watcher is waiting to be accepted or rejected, while it has too many
+outstanding requests, or while the watch actor cannot accept more messages.
 """

@@ -1,4 +1,4 @@
-"""Decodes the first fields of a watch response, and leaves its events encoded."""
+"""Decodes the leading fields of a watch response without decoding its events."""
 
 from __future__ import annotations
 
@@ -10,7 +10,7 @@ from zetcd.common.scalars import Revision, WatchID
 from zetcd.messages.kv import ResponseHeader
 from zetcd.messages.watch import WatchResponse
 
-#: An encoded empty list of events.
+#: The encoded form of an empty event list.
 NO_EVENTS: Final = msgspec.Raw(b"\x90")
 
 

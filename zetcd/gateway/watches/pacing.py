@@ -1,23 +1,24 @@
-"""Slows the watch actor down while a large backlog is queued for clients that are still reading.
+"""Throttles the watch actor while a large backlog is queued for clients that are still reading.
 
-The watch actor can fan a large event out to a thousand streams faster than the sockets can send it. It sends at
-most ``[watch] queue-bytes-max`` without an acknowledgement, so the gateway slows it down by delaying that
-acknowledgement. Clients that read nothing must not block the events of others, so they cause only a brief delay.
+The watch actor can fan out a large event to a thousand streams faster than the sockets can send it. The actor never has
+more than ``[watch] queue-bytes-max`` of unacknowledged data in flight, so the gateway can throttle it by delaying
+acknowledgments. Clients that have stopped reading cause only a brief delay, because they must not block events for
+other clients.
 """
 
 from __future__ import annotations
 
 from typing import Final
 
-#: The watch actor is throttled above this backlog. At twice this backlog, the slowest streams are ended.
+#: The backlog size above which the watch actor is throttled. At twice this size, the slowest streams are closed.
 WAITING_BYTES_MAX: Final = 128 * 1024 * 1024
-#: The watch actor stays throttled only while clients read at least `_READ_BYTES` every `_READ_SECONDS`.
+#: Throttling continues only as long as clients read at least `_READ_BYTES` every `_READ_SECONDS`.
 _READ_BYTES: Final = 1024 * 1024
 _READ_SECONDS: Final = 1.0
 
 
 class Pacing:
-    """Decides whether the watch actor may send more."""
+    """Decides whether the watch actor may send more responses."""
 
     def __init__(self) -> None:
         #: The peak backlog since clients last made progress, or 0 if the watch actor is not throttled.
@@ -25,7 +26,7 @@ class Pacing:
         self._until = 0.0
 
     def takes_more(self, waiting_bytes: int, now: float) -> bool:
-        """Return whether the watch actor may send more while ``waiting_bytes`` are queued for clients."""
+        """Return whether the watch actor may keep sending, given a client backlog of ``waiting_bytes``."""
         if waiting_bytes > WAITING_BYTES_MAX:
             if not self._waiting_bytes or waiting_bytes <= self._waiting_bytes - _READ_BYTES:
                 self._waiting_bytes, self._until = waiting_bytes, now + _READ_SECONDS

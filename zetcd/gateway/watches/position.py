@@ -1,10 +1,10 @@
-"""Tracks the positions of a stream's watchers, so that a new watch actor can resume from them.
+"""Tracks the position of each watcher on a stream, so that a restarted watch actor can resume from there.
 
 Invariants
-    - A watcher's ``next_revision``, advanced by its stream's progress, is the first revision that the client may not
-      have received in full.
-    - The credit here is exactly what the client has granted and not yet used up.
-    - ``unanswered`` is empty or begins with a creation.
+    - After accounting for the stream's progress notifications, a watcher's ``next_revision`` is the first revision that
+      the client may not have fully received.
+    - The recorded credit always equals the credit granted by the client minus the credit used so far.
+    - ``unanswered`` either is empty or starts with a create request.
 """
 
 from __future__ import annotations
@@ -19,12 +19,12 @@ from zetcd.messages.client import WATCH_CREDIT_INITIAL
 from zetcd.messages.node import WatchForward, WatchRegister, WatchResume
 from zetcd.messages.watch import WatchCancelRequest, WatchCreateRequest
 
-#: Watch id of a response that concerns the whole stream.
+#: The watch id used in responses that apply to the entire stream.
 WHOLE_STREAM: Final = -1
 
 
 class Watcher:
-    """A watcher that the watch actor was asked to create."""
+    """The gateway's record of a watcher that it has requested from the watch actor."""
 
     __slots__ = (
         "auth_version",
@@ -40,7 +40,7 @@ class Watcher:
     def __init__(
         self, request: WatchCreateRequest, caller: Caller = ANONYMOUS, auth_version: int = 0
     ) -> None:
-        """Create a watcher whose start revision is unknown until the watch actor answers ``request``."""
+        """Create a watcher. Its start revision is unknown until the watch actor responds to ``request``."""
         self.request = request
         self.caller = caller
         #: The value of the permission change counter when the watcher was last authorized.
@@ -50,14 +50,15 @@ class Watcher:
         self.progress_count = 0
         #: Whether some, but not all, fragments of ``next_revision`` have been sent.
         self.is_mid_revision = False
-        #: Whether the watch actor was asked to remove this watcher and has not answered yet.
+        #: Whether a request to cancel this watcher is waiting for a response from the watch actor.
         self.is_canceling = False
-        #: Whether the client was told that this watcher has ended, and so receives nothing more from it.
+        #: Whether the client has been notified that this watcher was canceled. No further responses are delivered for
+        #: it.
         self.is_revoked = False
 
 
 class StreamPosition:
-    """Tracks one stream's requests to the watch actor, and its responses."""
+    """Tracks the requests and responses that one stream exchanges with the watch actor."""
 
     __slots__ = (
         "canceling_count",
@@ -74,19 +75,19 @@ class StreamPosition:
 
     def __init__(self, stream_id: int) -> None:
         self.stream_id = stream_id
-        #: The sequence number of the last response.
+        #: The sequence number of the most recent response.
         self.sequence = 0
-        #: The highest revision in a header so far.
+        #: The highest revision seen in a response header so far.
         self.revision: Revision = 0
         self.credit_messages = WATCH_CREDIT_INITIAL[0]
         self.credit_bytes = WATCH_CREDIT_INITIAL[1]
         self.watchers: dict[WatchID, Watcher] = {}
-        #: Unanswered create requests, and the cancellations that follow them, oldest first.
+        #: Outstanding create requests and any cancel requests sent after them, oldest first.
         self.unanswered: list[Watcher | WatchCancelRequest] = []
         self.canceling_count = 0
-        #: The number of stream-wide progress notifications.
+        #: The number of stream-wide progress notifications received so far.
         self.progress_count = 0
-        #: The revision of the last stream-wide progress notification.
+        #: The revision of the most recent stream-wide progress notification.
         self.progress_revision: Revision = 0
 
     def all_watchers(self) -> list[Watcher]:
@@ -95,10 +96,10 @@ class StreamPosition:
         return [*self.watchers.values(), *creating]
 
     def cancel(self, request: WatchCancelRequest) -> bool:
-        """Record a cancellation. Return False if its watcher does not exist or is already being cancelled."""
+        """Record a cancel request. Return False if the watcher does not exist or is already being canceled."""
         if not self.unanswered:
             return self._cancel_known(request.watch_id)
-        # The watcher to cancel is known only once the earlier create requests are answered.
+        # The watcher to cancel cannot be identified until the earlier create requests have completed.
         self.unanswered.append(request)
         return True
 
@@ -111,7 +112,7 @@ class StreamPosition:
         return True
 
     def delivered(self, body: WatchBody, body_bytes: int) -> Watcher | None:
-        """Record a response, and return its watcher. That watcher has ended if the response has ``canceled`` set."""
+        """Record a response and return its watcher. If the response has ``canceled`` set, the watcher is removed."""
         self.sequence = body.sequence
         self.credit_messages -= 1
         self.credit_bytes -= body_bytes
@@ -152,7 +153,7 @@ class StreamPosition:
 
     @property
     def can_move(self) -> bool:
-        """Whether a new watch actor can continue exactly where the old one stopped."""
+        """Whether a restarted watch actor can resume this stream exactly where the previous one left off."""
         return not any(watcher.is_mid_revision for watcher in self.watchers.values())
 
     def resume(self, session_id: int, revision: Revision = 0) -> list[WatchRegister | WatchForward]:

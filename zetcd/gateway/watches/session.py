@@ -1,4 +1,4 @@
-"""One client's watch streams and their queued requests, and the interface that each protocol implements."""
+"""Defines a client's watch streams, their request queues, and the interface that each protocol implements."""
 
 from __future__ import annotations
 
@@ -13,17 +13,17 @@ from zetcd.gateway.watches.position import StreamPosition
 from zetcd.messages.watch import WatchCancelRequest, WatchCreateRequest, WatchProgressRequest
 
 Request = WatchCreateRequest | WatchCancelRequest | WatchProgressRequest
-#: A queued request. One that is still encoded is decoded when its turn comes.
+#: A queued request. Encoded requests are decoded when they reach the front of the queue.
 Held = Request | bytes
 
 #: The memory overhead of a queued request that is still encoded.
 _ENCODED_BYTES: Final = 64
-#: The memory overhead of a decoded request, allowing for a stream of its own.
+#: The memory overhead of a decoded request, including a new stream in case the request opens one.
 _DECODED_BYTES: Final = 512
 
 
 def bytes_of(request: Held) -> int:
-    """Return about how much memory a request takes while it waits."""
+    """Estimate the memory usage of a queued request."""
     if isinstance(request, bytes):
         return len(request) + _ENCODED_BYTES
     if isinstance(request, WatchCreateRequest):
@@ -32,7 +32,7 @@ def bytes_of(request: Held) -> int:
 
 
 class Stream(StreamPosition):
-    """One watch stream. Its requests are processed in batches, each of which shares one read index."""
+    """A watch stream. Requests are processed in batches, and all requests in a batch share one read index."""
 
     __slots__ = (
         "arrived",
@@ -55,7 +55,7 @@ class Stream(StreamPosition):
         super().__init__(stream_id)
         self.session = session
         self.is_open = True
-        #: Whether the watch actor has been sent a create request, and so knows this stream.
+        #: Whether the watch actor knows about this stream, which is the case once a create request has been forwarded.
         self.is_known = False
         #: The number of watchers, including those that are being created.
         self.watchers_count = 0
@@ -64,22 +64,25 @@ class Stream(StreamPosition):
         #: The requests that arrived after the current batch began, in arrival order.
         self.arrived: list[Held] = []
         self.held_bytes = 0
-        #: Whether the current batch has its read index, or has waited long enough for one.
+        #: Whether the current batch has received its read index or has timed out waiting for it.
         self.is_confirmed = False
-        #: The number of watchers that were created in quick succession (a run); see `SharedReadIndex`.
+        #: The number of watchers created in quick succession on this stream. `SharedReadIndex` calls such a sequence a
+        #: run.
         self.run_count = 0
-        #: When the current run ends, unless another watcher is created first.
+        #: The time at which the current run of consecutive watchers ends, unless another watcher is created before
+        #: then.
         self.run_until = 0.0
-        #: Whether the next create request is waiting for a read index, for authorization, or to be refused.
+        #: Whether the next create request is waiting for a read index, for authorization, or for its rejection to be
+        #: sent.
         self.is_undecided = False
-        #: The error for a refused create request. It is sent only after the earlier requests are answered.
+        #: The error for a rejected create request. It is not sent until all earlier requests have received responses.
         self.refusal: ZetcdError | None = None
-        #: Credit that has not been passed to the watch actor yet.
+        #: Flow-control credit that has not been forwarded to the watch actor yet.
         self.granted_messages = 0
         self.granted_bytes = 0
 
     def next_request(self) -> Held | None:
-        """Return the next request without removing it. It stays at the end of ``batch``."""
+        """Return the next request without removing it from the end of ``batch``."""
         if not self.batch:
             if not self.arrived:
                 return None
@@ -89,7 +92,7 @@ class Stream(StreamPosition):
 
 
 class WatchSession:
-    """The watch streams of one client. Each protocol's subclass implements how responses are sent."""
+    """A client's set of watch streams. Each protocol provides a subclass that sends the responses."""
 
     __slots__ = (
         "call",
@@ -105,16 +108,19 @@ class WatchSession:
     def __init__(
         self, session_id: int, credentials: Credentials, call: int, connection: int
     ) -> None:
-        """Start without streams. ``call`` and ``connection`` identify the client for limits and logs, or are 0."""
+        """Create a session with no streams.
+
+        ``call`` and ``connection`` identify the client for limits and logging. They are 0 if not applicable.
+        """
         self.session_id = session_id
         self.credentials = credentials
         self.call = call
         self.connection = connection
         self.streams: dict[int, Stream] = {}
-        #: Streams whose next request is ready, in queue order. This is an OrderedDict because a plain dict is slow
-        #: to find its first entry after many deletions.
+        #: The queue of streams that have a request ready to process. This is an OrderedDict because finding the first
+        #: entry of a plain dict is slow after many deletions.
         self.due: OrderedDict[Stream, None] = OrderedDict()
-        #: Number of watchers on all streams of the session.
+        #: The total number of watchers across the session's streams.
         self.watchers_count = 0
         self.held_bytes = 0
 
@@ -123,7 +129,7 @@ class WatchSession:
         return False
 
     def decode(self, message: bytes) -> Request | None:
-        """Decode a queued request. Return None if it is empty, or if it has caused the session to end."""
+        """Decode a queued request. Return None if the request is empty or caused the session to close."""
         raise NotImplementedError
 
     def send(self, stream: Stream, body: WatchBody, encoded: bytes) -> None:
@@ -131,27 +137,30 @@ class WatchSession:
         raise NotImplementedError
 
     def delivered(self, messages: int, size: int) -> None:
-        """Note the credit that a delivery has used up, whether its responses were sent or dropped."""
+        """Record the credit consumed by a delivery, regardless of whether its responses were sent or dropped."""
 
     def requests_taken(self, stream: Stream) -> None:
-        """React to requests having been removed from a stream's queue."""
+        """Handle the removal of requests from a stream's queue."""
 
     def backlog_bytes(self) -> int:
         """Return the size of the responses queued for the client."""
         return 0
 
     def refuse(self, stream: Stream, error: ZetcdError) -> bool:
-        """Refuse to create a watcher. If the client must read first, return False and call `Watches.wake` later."""
+        """Reject a request to create a watcher.
+
+        If the error cannot be sent until the client reads more data, return False and call `Watches.wake` later.
+        """
         raise NotImplementedError
 
     def revoke(self, stream: Stream, watch_id: WatchID, error: ZetcdError) -> None:
-        """Tell the client that a watcher has lost its permission."""
+        """Notify the client that a watcher is no longer authorized."""
         raise NotImplementedError
 
     def interrupt(self) -> None:
-        """Make the client resume its watches, because the watch actor restarted partway through a revision."""
+        """Force the client to reestablish its watches because the watch actor restarted partway through a revision."""
         raise NotImplementedError
 
     def fail(self, error: ZetcdError) -> None:
-        """End the session."""
+        """Terminate the session with an error."""
         raise NotImplementedError

@@ -1,9 +1,9 @@
-"""Forwards watch requests to the watch actor, and its responses to the clients. See the package docstring.
+"""Relays watch requests and responses between clients and the watch actor. See the package docstring.
 
 Invariants
-    - A watcher's responses are delivered only if it has been authorized since permissions last changed.
-    - Each incarnation of the watch actor receives a stream's requests once, and in order.
-    - A stream has at most `UNANSWERED_MAX` requests at the watch actor, which therefore never drops the stream.
+    - Responses are delivered only for watchers that have been authorized since the most recent permission change.
+    - Each incarnation of the watch actor receives a stream's requests exactly once and in order.
+    - A stream never has more than `UNANSWERED_MAX` outstanding requests, so the watch actor never has to drop it.
 """
 
 from __future__ import annotations
@@ -40,58 +40,60 @@ from zetcd.messages.watch import (
 
 ToWatch = WatchForward | WatchRegister | WatchSessionClosed
 
-#: The maximum number of requests handled per turn, which is a few milliseconds of work.
+#: Maximum number of requests handled per event loop iteration. This amounts to a few milliseconds of work.
 REQUESTS_PER_TURN_MAX: Final = 128
-#: The maximum number of consecutive requests handled from one stream.
+#: Maximum number of requests to process from one stream before moving on to the next.
 _REQUESTS_AT_ONCE: Final = 32
-#: The maximum number of messages sent to the watch actor per turn.
+#: Maximum number of messages sent to the watch actor per event loop iteration.
 MESSAGES_PER_TURN_MAX: Final = 512
-#: The maximum number of unanswered create and cancel requests per stream. Further requests wait.
+#: Maximum number of outstanding create and cancel requests per stream. Additional requests remain queued.
 UNANSWERED_MAX: Final = 1_024
-#: The limit on the queued requests of all streams. Beyond it, the session with the most queued bytes is ended.
+#: Maximum size of queued requests across all streams. If the limit is exceeded, the session with the most queued bytes
+#: is terminated.
 HELD_BYTES_MAX: Final = 256 * 1024 * 1024
-#: The number of watchers reauthorized per turn after permissions change. Watchers with events are reauthorized
-#: immediately, and do not count.
+#: Maximum number of watchers to reauthorize per event loop iteration after a permission change. Watchers that have
+#: events to deliver are reauthorized immediately and do not count toward this limit.
 AUTHORIZED_WATCHERS_MAX: Final = 256
-#: How many election timeouts to wait for a read index. This allows for an election that must be repeated.
+#: How many election timeouts to wait for a read index. This leaves time for a failed election to be retried.
 _ELECTION_TIMEOUTS: Final = 3
-#: When a stream creates watchers in quick succession, only this many wait for a read index.
+#: When a stream creates watchers in quick succession, at most this many of them wait for a read index.
 RUN_CONFIRMED_MAX: Final = 3
 
 
 class SharedReadIndex:
-    """Finds the start revision of watchers that begin "from now". All waiting watchers share one read index.
+    """Determines the start revision for watchers that do not specify one, using a single shared read index.
 
-    A follower may not have applied a write that another member has already acknowledged to the client. A watcher
-    that began at the follower's revision would report that write as new. Like a linearizable read, the watcher
-    therefore waits for a read index that was requested after it arrived. A member without a quorum gets no index,
-    so its watchers begin at its own revision.
+    A follower may not yet have applied a write that another member has already acknowledged to the client. A watcher
+    that started at the follower's revision would report that write as a new event. To prevent this, the watcher waits
+    for a read index that was requested after it arrived, just as a linearizable read does. A member without a quorum
+    cannot obtain a read index, so its watchers start at the local revision.
 
-    etcd's Go client requests each watcher only after the previous one is created, so its watchers cannot share an
-    index. Such consecutive watchers form a *run*, which ends with a cancellation or after a pause of one election
-    timeout. Only the first few watchers of a run wait. The rest begin at the member's current revision, as in etcd.
+    etcd's Go client waits for each watcher to be created before it requests the next, so its watchers cannot share a
+    read index. A sequence of such watchers is called a *run*. A run ends when a watcher is canceled or after a pause of
+    one election timeout. Only the first few watchers in a run wait for a read index. The rest start at the member's
+    current revision, as in etcd.
     """
 
     def __init__(
         self, service: Service, election_timeout_seconds: float, wake: Callable[[Stream], None]
     ) -> None:
-        """Start without streams. ``wake`` is called with each stream whose wait has ended."""
+        """Initialize with no waiting streams. ``wake`` is called for each stream when it can proceed."""
         self._service = service
         self._wait_seconds = _ELECTION_TIMEOUTS * election_timeout_seconds
         self._pause_seconds = election_timeout_seconds
         self._wake = wake
         #: Streams for which no read index has been requested yet.
         self.collected: list[Stream] = []
-        #: The highest revision at which a watcher was admitted. It stays valid if the store is rebuilt.
+        #: The highest revision at which a watcher has been accepted. This remains valid even if the store is rebuilt.
         self.revision: Revision = 0
 
     def is_waived(self, stream: Stream, now: float) -> bool:
-        """Return whether a stream's next watcher skips the read index, because it continues a long run of watchers."""
+        """Return whether a stream has created enough watchers in a row for the next one to skip the read index."""
         is_long = stream.run_count >= RUN_CONFIRMED_MAX and now < stream.run_until
         return is_long and len(stream.batch) == 1 and stream.session.has_runs()
 
     def follow_run(self, stream: Stream, request: Request, now: float) -> None:
-        """Update a stream's count of consecutively created watchers for the request that is being processed."""
+        """Update a stream's count of consecutively created watchers to account for ``request``."""
         if now >= stream.run_until or isinstance(request, WatchCancelRequest):
             stream.run_count = 0
         if _is_from_now(request):
@@ -104,17 +106,17 @@ class SharedReadIndex:
         self.collected.append(stream)
 
     def ask(self, now: float) -> None:
-        """Add the collected streams to the next read round."""
+        """Include the waiting streams in the next read index request."""
         then, self.collected = partial(self._answered, self.collected), []
         self._service.gate.confirm(now, now + self._wait_seconds, then, awaits_leader=True)
 
     def note_revision(self) -> None:
-        """Ensure that no later watcher begins before the store's current revision."""
+        """Ensure that future watchers start no earlier than the store's current revision."""
         self.revision = max(self.revision, self._service.header().revision)
 
     def _answered(self, streams: list[Stream], is_confirmed: bool) -> None:
         if not is_confirmed and self._service.has_leader and self._service.waits_for_apply:
-            # A read index is known, and this member is still catching up to it.
+            # The read index has arrived, but this member has not applied the log up to it yet.
             self.collected += [stream for stream in streams if stream.is_open]
             return
         self.note_revision()
@@ -124,7 +126,7 @@ class SharedReadIndex:
 
 
 class Watches:
-    """The watch streams of one gateway."""
+    """Manages all watch streams on a gateway."""
 
     def __init__(self, service: Service, options: GatewayOptions) -> None:
         self._service = service
@@ -132,39 +134,40 @@ class Watches:
         self._index = SharedReadIndex(service, options.election_timeout_seconds, self.wake)
         self._last_session = options.incarnation << 32
         self._sessions: dict[int, WatchSession] = {}
-        #: Sessions that have a stream with a request ready, in queue order.
+        #: The queue of sessions in which at least one stream has a request ready to process.
         self._due: OrderedDict[WatchSession, None] = OrderedDict()
         self._held_bytes = 0
         self._to_watch: deque[ToWatch] = deque()
-        #: Streams with credit that has not been passed to the watch actor yet.
+        #: Streams with credit that has not been forwarded to the watch actor yet.
         self._granting: dict[Stream, None] = {}
-        #: Counts the changes of permissions.
+        #: A counter that is incremented whenever permissions change.
         self._auth_version = 0
         #: An iterator that reauthorizes one watcher per step, or None if no reauthorization is in progress.
         self._authorizing: Iterator[None] | None = None
         self._now = 0.0
-        #: Whether the pipe to the watch actor has room. The gateway's actor sets this before each turn.
+        #: Whether the pipe to the watch actor can accept more messages. The gateway actor updates this before each
+        #: event loop iteration.
         self.has_room = True
         self.watchers_count = 0
         self.delivered_count = 0
-        #: How often each limit has refused a watcher or ended a stream.
+        #: The number of watchers rejected or streams terminated by each limit.
         self.refusals: Counter[str] = Counter()
 
     # --- sessions and streams ---------------------------------------------------------------------
 
     def new_session_id(self) -> int:
-        """Return an id that no session of this node has had."""
+        """Return a session id that has never been used on this node."""
         self._last_session += 1
         return self._last_session
 
     def open_stream(self, session: WatchSession, stream_id: int) -> Stream:
-        """Open a stream, and register its session until `close` is called."""
+        """Open a stream and register its session. The session remains registered until `close` is called."""
         self._sessions[session.session_id] = session
         stream = session.streams[stream_id] = Stream(session, stream_id)
         return stream
 
     def close_stream(self, stream: Stream) -> None:
-        """End a stream and its watchers, and drop its queued requests."""
+        """Close a stream, cancel its watchers and discard its queued requests."""
         if stream.is_open:
             self._forget(stream)
             del stream.session.streams[stream.stream_id]
@@ -173,7 +176,7 @@ class Watches:
                 self._to_watch.append(WatchForward(stream.session.session_id, request))
 
     def close(self, session: WatchSession) -> None:
-        """End all streams of a session."""
+        """Close all of a session's streams."""
         if self._sessions.pop(session.session_id, None) is None:
             return
         for stream in session.streams.values():
@@ -186,7 +189,7 @@ class Watches:
         stream.is_open = False
         stream.session.due.pop(stream, None)
         self._granting.pop(stream, None)
-        # Free the stream's contents now, because a pending read round may keep the stream itself alive.
+        # Free the stream's contents now, because a pending read index request may still reference the stream.
         stream.watchers, stream.batch, stream.arrived, stream.refusal = {}, [], [], None
         self._count_watchers(stream, -stream.watchers_count)
         self._count_held(stream, -stream.held_bytes)
@@ -221,13 +224,13 @@ class Watches:
         if self._held_bytes > HELD_BYTES_MAX:
             session = max(self._sessions.values(), key=lambda each: each.held_bytes)
             error = RequestTooManyRequests(
-                f"more than {HELD_BYTES_MAX} bytes of watch requests are waiting"
+                f"more than {HELD_BYTES_MAX} bytes of watch requests are queued"
             )
             self.refusals["watch-requests"] += 1
             session.fail(error)
 
     def replace(self, stream: Stream, request: WatchCreateRequest) -> Stream:
-        """Replace a single-watcher stream with a new one that watches ``request``, without counting a new watcher."""
+        """Replace a single-watcher stream with a new stream for ``request``. This does not count as a new watcher."""
         (old,) = stream.all_watchers()
         self.close_stream(stream)
         stream = self.open_stream(stream.session, request.stream_id)
@@ -236,7 +239,7 @@ class Watches:
         return stream
 
     def grant(self, stream: Stream, messages: int, size: int) -> None:
-        """Add credit at once, ahead of queued requests, because they may be waiting for that credit."""
+        """Grant credit immediately, bypassing the request queue, because queued requests may be waiting for it."""
         stream.credit_messages = min(stream.credit_messages + messages, INT64_MAX)
         stream.credit_bytes = min(stream.credit_bytes + size, INT64_MAX)
         stream.granted_messages = min(stream.granted_messages + messages, INT64_MAX)
@@ -273,7 +276,7 @@ class Watches:
                 self.wake(stream)
 
     def _take_of(self, stream: Stream) -> int:
-        """Process a few of a stream's requests, and return how many were processed."""
+        """Process a limited number of requests from a stream, and return how many were processed."""
         session, count = stream.session, 0
         while count < _REQUESTS_AT_ONCE and _can_continue(stream):
             held = stream.next_request()
@@ -322,7 +325,7 @@ class Watches:
             self._admit(stream, request)
 
     def _admit(self, stream: Stream, request: WatchCreateRequest) -> None:
-        """Check the limits and the permission of a new watcher."""
+        """Check that a new watcher is within the limits and is authorized."""
         session = stream.session
         refusal = self._refusal_by_count(session)
         if refusal is not None:
@@ -342,11 +345,13 @@ class Watches:
     def _refusal_by_count(self, session: WatchSession) -> ZetcdError | None:
         if session.watchers_count >= self._limits.session_watches_max:
             return TooManyWatches(
-                f"{session.watchers_count} watches are open, which is the limit of [gateway] session-watches-max"
+                f"this session already has {session.watchers_count} open watches, the maximum allowed by "
+                "[gateway] session-watches-max"
             )
         if self.watchers_count >= self._limits.watches_max:
             return LimitReached(
-                f"{self.watchers_count} watches are open at this gateway, which is the limit of [gateway] watches-max"
+                f"this gateway already has {self.watchers_count} open watches, the maximum allowed by [gateway] "
+                "watches-max"
             )
         return None
 
@@ -356,7 +361,8 @@ class Watches:
         if not stream.is_open:
             return
         if isinstance(verdict, (Stopped, Unhealthy)):
-            # Clients treat a refused watcher as final, but resume a failed session at another member.
+            # Fail the whole session, because clients resume a failed session on another member but never retry a
+            # rejected watcher.
             stream.session.fail(verdict)
         elif isinstance(verdict, ZetcdError):
             stream.refusal = verdict
@@ -380,12 +386,12 @@ class Watches:
     # --- watch → client ---------------------------------------------------------------------------
 
     def deliver(self, delivery: WatchDelivery, now: float) -> None:
-        """Forward responses to their clients, and drop those for streams that have ended."""
+        """Forward responses to their clients, discarding any that belong to closed streams."""
         session = self._sessions.get(delivery.session_id)
         if session is None:
             return
         self._now = now
-        # The events may be newer than the permissions that were last read.
+        # Reload the permissions, because the events may be newer than the cached copy.
         if self._service.identity.is_enabled:
             self._service.guard.reload()
         self._follow_permissions()
@@ -416,14 +422,16 @@ class Watches:
             elif watcher.auth_version != self._auth_version and not body.created:
                 obstacle = self._service.standing.obstacle(Need.READING)
                 if obstacle is not None and body.events != NO_EVENTS and not watcher.is_revoked:
-                    # The watcher cannot be authorized here now. Its client resumes at another member, or later.
+                    # This member cannot authorize the watcher right now. The client will resume later or on another
+                    # member.
                     session.fail(self._service.standing.refusal(obstacle))
                     break
                 self._authorize(stream, body.watch_id, watcher)
             if not watcher.is_revoked:
                 session.send(stream, body, encoded)
             if body.created and not body.canceled:
-                # Authorize after sending, because the client must learn the watcher's id before any cancellation.
+                # Check authorization after sending the response, because the client must receive the watcher's id
+                # before any cancellation.
                 self._authorize(stream, body.watch_id, watcher)
             if (body.created or body.canceled) and stream.is_open:
                 self.wake(stream)
@@ -433,7 +441,7 @@ class Watches:
     # --- permissions ------------------------------------------------------------------------------
 
     def _follow_permissions(self) -> None:
-        """Begin to authorize all watchers again if permissions have changed."""
+        """Start reauthorizing all watchers if permissions have changed."""
         guard = self._service.guard
         if guard.has_changed:
             guard.has_changed = False
@@ -457,11 +465,12 @@ class Watches:
         self._authorizing = None
 
     def _authorize(self, stream: Stream, watch_id: WatchID, watcher: Watcher) -> None:
-        """Reauthorize a watcher, and cancel it if it has lost its permission."""
+        """Reauthorize a watcher, and cancel it if it no longer has permission."""
         if watcher.auth_version == self._auth_version or watcher.is_revoked or not stream.is_open:
             return
         if self._service.standing.obstacle(Need.READING) is not None:
-            # A stale store may lack a permission. `Service` reauthorizes all watchers once it has caught up.
+            # A stale store may be missing a permission. `Service` reauthorizes all watchers once the store has caught
+            # up.
             return
         watcher.auth_version = self._auth_version
         session = stream.session
@@ -471,17 +480,20 @@ class Watches:
         if refusal is None:
             return
         watcher.is_revoked = True
-        # The cancellation precedes the waiting requests, one of which may reuse the watcher's id.
+        # Put the cancellation ahead of the queued requests, because one of them may reuse the watcher's id.
         cancel = WatchCancelRequest(stream.stream_id, watch_id)
         stream.batch.append(cancel)
         self._count_held(stream, bytes_of(cancel))
         self.wake(stream)
         session.revoke(stream, watch_id, refusal)
 
-    # --- the node ---------------------------------------------------------------------------------
+    # --- interface to the node --------------------------------------------------------------------
 
     def watch_restarted(self) -> None:
-        """Restore every stream in the new watch actor. A client that is partway through a revision must resume."""
+        """Restore all streams after the watch actor restarts.
+
+        Clients that have received only part of a revision must resume their watches themselves.
+        """
         sessions = list(self._sessions.values())
         for session in sessions:
             if not all(stream.can_move for stream in session.streams.values()):
@@ -495,7 +507,7 @@ class Watches:
                     self._to_watch.extend(stream.resume(session.session_id, self._index.revision))
 
     def advance(self, now: float) -> None:
-        """Reauthorize watchers and process queued requests, up to the limits of one turn."""
+        """Reauthorize watchers and process queued requests, up to the limits for one event loop iteration."""
         self._now = now
         self._follow_permissions()
         if self._authorizing is not None:
@@ -506,7 +518,7 @@ class Watches:
             self._index.ask(now)
 
     def take(self) -> list[ToWatch]:
-        """Return this turn's messages for the watch actor, in order."""
+        """Return the next batch of messages to send to the watch actor, in order."""
         waiting = self._to_watch
         if not (waiting or self._granting) or not self.has_room:
             return []
@@ -522,7 +534,7 @@ class Watches:
 
     @property
     def has_work(self) -> bool:
-        """Whether `advance` or `take` has something to do."""
+        """Whether `advance` or `take` has pending work."""
         if (self._due or self._to_watch or self._granting) and self.has_room:
             return True
         return self._authorizing is not None or bool(self._index.collected)

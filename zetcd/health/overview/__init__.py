@@ -1,4 +1,7 @@
-"""The response to ``overview``. Its JSON is stable: fields are only added. Times are seconds since 1970."""
+"""Defines the ``overview`` response.
+
+The JSON format is stable: fields may be added, but are never changed or removed. Times are Unix timestamps in seconds.
+"""
 
 from __future__ import annotations
 
@@ -11,39 +14,39 @@ from zetcd.health.verdict import Verdict
 
 
 class Process(msgspec.Struct, frozen=True, omit_defaults=True):
-    """One process of a member."""
+    """The state and resource usage of one of a member's processes."""
 
-    #: The name in ``zetcd status``, such as ``raft-0``.
+    #: The process name as shown by ``zetcd status``, such as ``raft-0``.
     name: str
     state: str
     restarts: int = 0
     cpu_percent: float = 0.0
     memory_bytes: int = 0
-    #: The process's main measurement, as text; empty if there was none in the last minute.
+    #: The process's key metric, formatted as text. Empty if nothing was measured in the last minute.
     measure: str = ""
     #: A description of the problem if the process is slow or not ready.
     problem: str = ""
 
 
 class Archive(msgspec.Struct, frozen=True):
-    """The continuous backup that runs beside a member."""
+    """The status of the continuous backup that runs alongside a member."""
 
-    #: How long a change has waited to be archived; None if not known.
+    #: How long changes have been waiting to be archived, or None if unknown.
     lag_seconds: int | None
-    #: Every second from this time on can be restored; 0 if not known.
+    #: The start of the point-in-time restore window, or 0 if unknown. Any second from then on can be restored.
     window_start: int
     gaps: int
-    #: The last proof, in words.
+    #: A human-readable summary of the latest proof (trial restore).
     proof: str
     has_proof_failed: bool
-    #: Tasks whose last attempt failed.
+    #: The tasks that failed on their most recent attempt.
     failing: tuple[str, ...]
     #: Id of the archive, shared by all members that write to it; empty if unknown.
     id: str = ""
 
 
 class MemberDetails(msgspec.Struct, frozen=True, kw_only=True):
-    """What a member reports about itself while an overview is being asked for."""
+    """Additional details that a member reports about itself while clients are requesting an overview."""
 
     id: str
     uptime_seconds: int
@@ -57,11 +60,11 @@ class MemberDetails(msgspec.Struct, frozen=True, kw_only=True):
 
 
 class TimelinePoint(msgspec.Struct, frozen=True, array_like=True):
-    """The serving member's measurements over ten seconds. A field is None if its value is unknown."""
+    """The responding member's measurements for a ten-second interval. Unknown values are None."""
 
     time: int
     revision: int
-    #: Rates per second of new revisions, and of range reads at this member.
+    #: New revisions per second, and range reads per second on this member.
     writes: float | None
     reads: float | None
     fsync_ms: float | None
@@ -69,14 +72,17 @@ class TimelinePoint(msgspec.Struct, frozen=True, array_like=True):
 
 
 class Event(msgspec.Struct, frozen=True):
-    """Something that the serving member has noticed."""
+    """An event observed by the member that serves the overview."""
 
     time: int
     text: str
 
 
 class StoreMoment(msgspec.Struct, frozen=True):
-    """The position of the serving member's store at one time: `zetcd.gateway.reads.turn.Moment` with named fields."""
+    """The revision of the responding member's store at a given time.
+
+    This is the equivalent of `zetcd.gateway.reads.turn.Moment` with named fields.
+    """
 
     revision: int
     revision_max: int
@@ -84,23 +90,26 @@ class StoreMoment(msgspec.Struct, frozen=True):
 
 
 class Overview(msgspec.Struct, frozen=True, kw_only=True):
-    """A cluster as one member sees it."""
+    """An overview of the cluster from one member's point of view."""
 
     time: int
     verdict: Verdict
-    #: Authentication is on and the caller has not logged in, so there is only the verdict.
+    #: Whether the overview contains only the verdict, because authentication is enabled and the caller has not logged
+    #: in.
     needs_user: bool = False
     revision: int = 0
     compact_revision: int = 0
     #: Number of keys; None if they have not been counted yet.
     keys: int | None = None
-    #: Details of the members that have sent them. The others start within a second or two of the first call.
+    #: The member details received so far. Other members start sending their details within a second or two of the first
+    #: request.
     details: tuple[MemberDetails, ...] = ()
-    #: The last hour, the oldest first.
+    #: Chart points for the last hour, oldest first.
     points: tuple[TimelinePoint, ...] = ()
     #: Recent events, newest first.
     events: tuple[Event, ...] = ()
-    #: The store at the request's ``since`` time; None if the request has no such time, or no time is known yet.
+    #: The store's revision at the request's ``since`` time. None if the request does not specify a time, or if no times
+    #: have been recorded yet.
     moment: StoreMoment | None = None
 
 
@@ -108,12 +117,12 @@ _DECODER: Final = msgspec.json.Decoder(Overview)
 
 
 def from_json(text: str) -> Overview:
-    """Return the overview that a member has sent.
+    """Decode an overview received from a member.
 
     Raises:
-        BadFrame: the JSON is not an overview.
+        BadFrame: the JSON is not a valid overview.
     """
     try:
         return _DECODER.decode(text)
     except msgspec.DecodeError as error:
-        raise BadFrame(f"the member's overview cannot be read: {error}") from None
+        raise BadFrame(f"cannot decode the member's overview: {error}") from None

@@ -11,20 +11,20 @@ from zetcd.messages.health import ClusterView
 from zetcd.messages.request_text import printable
 
 EVENTS_MAX: Final = 50
-#: A peer that is silent for less than this time is not reported, because a restart of this member's own raft actor can
-#: cause such a gap.
+#: A peer is reported as unresponsive only after this long, because a restart of this member's own raft actor can cause
+#: a shorter gap.
 _SILENT_SECONDS: Final = 3
 
 
 class Events:
-    """The newest events that one member has noticed."""
+    """The most recent events that a member has observed."""
 
     def __init__(self, name: str, now: int) -> None:
         self._events = deque([Event(now, f"{printable(name)} started.")], EVENTS_MAX)
         self._members: tuple[Member, ...] = ()
         self._term = 0
         self._alarms: list[str] = []
-        #: When each silent member fell silent; None once the silence has been reported.
+        #: The time at which each unresponsive member stopped responding, or None if this has already been reported.
         self._silent: dict[int, int | None] = {}
         self._restarts: dict[int, tuple[tuple[str, int], ...]] = {}
 
@@ -32,7 +32,7 @@ class Events:
         return tuple(sorted(self._events, key=lambda each: each.time)[::-1])
 
     def viewed(self, view: ClusterView, now: int) -> None:
-        """Record the member's newest view, and add events for any changes."""
+        """Record the member's latest view of the cluster, and add an event for each change."""
         if not view.members:
             return
         if view.members != self._members:
@@ -40,7 +40,7 @@ class Events:
         own = view.own
         if own.leader and own.term != self._term:
             self._term = own.term
-            self._add(now, f"{self._name(own.leader)} is the leader of term {own.term}.")
+            self._add(now, f"{self._name(own.leader)} is the leader for term {own.term}.")
         if own.condition.alarms or self._alarms:
             self._note_alarms(sorted({each.alarm.name for each in own.condition.alarms}), now)
         self._note_silence(view, now)
@@ -71,7 +71,7 @@ class Events:
 
     def _note_alarms(self, alarms: list[str], now: int) -> None:
         for name in sorted({*alarms} ^ {*self._alarms}):
-            self._add(now, f"The alarm {name} is {'on' if name in alarms else 'off'}.")
+            self._add(now, f"The {name} alarm is {'on' if name in alarms else 'off'}.")
         self._alarms = alarms
 
     def _note_silence(self, view: ClusterView, now: int) -> None:
@@ -79,17 +79,17 @@ class Events:
         for member in view.members:
             if member.id in heard:
                 if self._silent.pop(member.id, now) is None:
-                    self._add(now, f"{self._name(member.id)} answers again.")
+                    self._add(now, f"{self._name(member.id)} is responding again.")
             elif member.name:
                 since = self._silent.setdefault(member.id, now)
                 if since is not None and now - since >= _SILENT_SECONDS:
                     self._silent[member.id] = None
-                    self._add(since, f"{self._name(member.id)} does not answer.")
+                    self._add(since, f"{self._name(member.id)} stopped responding.")
 
     def _note_restarts(self, number: int, restarts: tuple[tuple[str, int], ...], now: int) -> None:
-        # The first report counts restarts that may be minutes old.
+        # Ignore the restarts in a member's first report, because they may have happened minutes ago.
         before = dict(self._restarts.get(number, restarts))
         self._restarts[number] = restarts
         for actor, count in restarts:
             if count > before.get(actor, 0):
-                self._add(now, f"The process {printable(actor)} of {self._name(number)} restarted.")
+                self._add(now, f"The {printable(actor)} process on {self._name(number)} restarted.")

@@ -24,12 +24,12 @@ def overview_text(overview: Overview) -> str:
     seen_by = names.get(overview.verdict.seen_by, "this member")
     if overview.points:
         since = timestamp(overview.points[0].time)
-        parts.append([f"At {seen_by}, since {since}:", *table(list(_charts(overview)))])
+        parts.append([f"Activity on {seen_by} since {since}:", *table(list(_charts(overview)))])
     if overview.events:
         lines = [f"{timestamp(each.time)}  {each.text}" for each in overview.events]
-        parts.append([f"Events, as {seen_by} saw them:", *lines])
+        parts.append([f"Events observed by {seen_by}:", *lines])
     if overview.needs_user:
-        parts.append(["Give --user to see processes, charts and events."])
+        parts.append(["Specify --user to see processes, charts and events."])
     rest = "".join("\n" + "\n".join(map(printable, lines)) + "\n" for lines in parts)
     return verdict_text(overview.verdict) + rest
 
@@ -72,7 +72,7 @@ def _charts(overview: Overview) -> Iterator[tuple[str, ...]]:
 def _chart(
     title: str, values: Sequence[float | None], shown: Callable[[float], str]
 ) -> tuple[str, ...]:
-    """Return a chart row in which each bar shows the highest value of one time interval."""
+    """Return a chart row in which each bar shows the peak value for one time interval."""
     highest = _highest(values)
     if highest is None:
         return title, "-", "", ""

@@ -1,4 +1,4 @@
-"""Keeps a member's measurements of the last hour, and uses the last minute to identify slow processes."""
+"""Stores a member's measurements for the last hour, and identifies processes that were slow in the last minute."""
 
 from __future__ import annotations
 
@@ -14,20 +14,26 @@ from zetcd.health.words import counted, milliseconds
 POINT_SECONDS: Final = 10
 _POINTS_MAX: Final = 360
 _MINUTE_SAMPLES: Final = 7
-#: Minimum number of observations. One slow fdatasync or batch on an idle member does not mean that it is slow.
+#: Minimum number of observations before a process is reported as slow. A single slow fdatasync or batch on an idle
+#: member is not significant.
 _OBSERVATIONS_MIN: Final = 10
 _BUSY_PERCENT: Final = 90
-#: For each role: the name of its mean duration, the threshold for slow in milliseconds, and the consequence.
+#: Maps each role to a template for its mean duration, the threshold in milliseconds above which it is considered slow,
+#: and a description of the impact.
 _DURATIONS: Final = {
-    "raft": ("its clock is {} late", 50, "Heartbeats are late, which can cause an election."),
-    "wal": ("an fdatasync takes {}", SLOW_FSYNC_MS, "This member acknowledges writes late."),
-    "apply": ("a batch takes {}", 100, "Reads and writes at this member wait for it."),
-    "password": ("a password takes {}", 1_000, "Log-ins at this member wait for it."),
+    "raft": (
+        "Raft ticks are running {} late",
+        50,
+        "Heartbeats are being delayed, which can trigger an election.",
+    ),
+    "wal": ("an fdatasync takes {}", SLOW_FSYNC_MS, "This member is slow to acknowledge writes."),
+    "apply": ("a batch takes {}", 100, "This delays reads and writes on this member."),
+    "password": ("a password check takes {}", 1_000, "This delays logins on this member."),
 }
 
 
 class Total(NamedTuple):
-    """The sum and count of the measured durations of one operation."""
+    """The total time spent on an operation, and the number of times it was measured."""
 
     seconds: float = 0.0
     observations: int = 0
@@ -45,11 +51,12 @@ class Total(NamedTuple):
 
 
 class Sample(NamedTuple):
-    """A member's counters at one moment."""
+    """A member's counter values at one point in time."""
 
-    #: Monotonic seconds.
+    #: The monotonic time of the sample, in seconds.
     at: float
-    #: Whether the member serves, has a leader and keeps up. Otherwise new revisions may be replays of old writes.
+    #: Whether the member is serving, has a leader and is keeping up. If not, new revisions may come from replaying old
+    #: writes.
     is_current: bool
     revision: int
     reads: int
@@ -59,14 +66,14 @@ class Sample(NamedTuple):
 
 
 class Timeline:
-    """A member's raw samples of the last minute, and its chart points of the last hour."""
+    """Stores a member's raw samples for the last minute and its chart points for the last hour."""
 
     def __init__(self) -> None:
         self._samples: deque[Sample] = deque(maxlen=_MINUTE_SAMPLES)
         self._points: deque[TimelinePoint] = deque(maxlen=_POINTS_MAX)
 
     def add(self, sample: Sample, time: int) -> None:
-        """Take a sample; ``time`` is in seconds since 1970."""
+        """Record a sample. ``time`` is the Unix time in seconds."""
         before = self._samples[-1] if self._samples else None
         self._samples.append(sample)
         if before is None or not sample.revision:
@@ -86,11 +93,11 @@ class Timeline:
         )
 
     def points(self, since: int) -> tuple[TimelinePoint, ...]:
-        """Return the chart points that are later than ``since``."""
+        """Return the chart points recorded after ``since``."""
         return tuple([each for each in self._points if each.time > since])
 
     def last_minute(self, totals: dict[str, Total]) -> dict[str, Total]:
-        """Return how much the totals have grown in about the last minute."""
+        """Return the increase in each total over roughly the last minute."""
         before = self._samples[0].totals if self._samples else {}
         return {role: total.since(before.get(role, Total())) for role, total in totals.items()}
 
@@ -100,15 +107,15 @@ def _rate(growth: int, seconds: float) -> float | None:
 
 
 def measured(process: Process, recent: dict[str, Total], waiting: int | None) -> Process:
-    """Return the process with its key measurement and any detected problem filled in.
+    """Return a copy of the process with its key metric and any detected problem filled in.
 
     Args:
-        process: the process as the supervisor reports it.
-        recent: the durations of the last minute, by role.
+        process: the process as reported by the supervisor.
+        recent: the durations measured in the last minute, keyed by role.
         waiting: the number of queued requests, if the process is a gateway.
     """
     role = process.name.rpartition("-")[0]
-    measure = "" if waiting is None else counted(waiting, "request waits", "requests wait")
+    measure = "" if waiting is None else counted(waiting, "request queued", "requests queued")
     problem = ""
     total = recent.get(role, Total())
     if role in _DURATIONS and total.mean_ms is not None:
@@ -119,5 +126,5 @@ def measured(process: Process, recent: dict[str, Total], waiting: int | None) ->
     if process.state != "ready":
         problem = f"{process.name} is not ready."
     elif not problem and process.cpu_percent >= _BUSY_PERCENT:
-        problem = f"{process.name} is busy: it uses {process.cpu_percent:.0f} % of a core."
+        problem = f"{process.name} is busy: it is using {process.cpu_percent:.0f} % of a CPU core."
     return replace(process, measure=measure, problem=problem)

@@ -1,1 +1,1 @@
-"""The store's quota: when it will be reached, what to do about it, and when the NOSPACE alarm clears."""
+"""Predicts when the store will reach its quota, suggests remedies, and decides when to clear the NOSPACE alarm."""

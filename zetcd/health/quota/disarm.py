@@ -1,7 +1,7 @@
 """Decides when a member clears the NOSPACE alarm automatically (``auto-disarm-nospace``).
 
-Each member with this setting decides independently, so the leader's version and settings do not matter. Clearing an
-inactive alarm has no effect.
+Each member that has ``auto-disarm-nospace`` enabled decides independently, so the leader's version and settings do not
+matter. Clearing an inactive alarm has no effect.
 """
 
 from __future__ import annotations
@@ -13,11 +13,13 @@ from zetcd.health.verdict.evidence import Cause
 from zetcd.health.verdict.roster import Roster
 from zetcd.messages.cluster import AlarmMember, AlarmType
 
-#: A store counts as having room below this share of its quota. The margin keeps the alarm from returning at once.
+#: A store has enough free space if it uses less than this percentage of its quota. The margin prevents the alarm from
+#: being raised again immediately.
 ROOM_PERCENT: Final = 80
-#: How long every store must have had room before the alarm is cleared.
+#: How long every store must have had enough free space before the alarm is cleared.
 WAIT_SECONDS_MIN: Final = 5.0
-#: Upper limit of the wait, which doubles with each attempt. The wait is reset after this long without an alarm.
+#: Maximum delay before the alarm is cleared. The delay doubles with each attempt, and is reset after this long without
+#: an alarm.
 WAIT_SECONDS_MAX: Final = 600.0
 _NEVER: Final = float("inf")
 
@@ -28,19 +30,22 @@ def nospace_alarms(roster: Roster) -> tuple[AlarmMember, ...]:
 
 
 def percent_used(member: MemberHealth) -> int:
-    """Return the share of its quota that a member's store uses; 0 without a quota or a report."""
+    """Return a member's quota usage as a percentage, or 0 if the member has no quota or has not reported."""
     return (member.store_bytes or 0) * 100 // member.quota_bytes if member.quota_bytes else 0
 
 
 def refusal_of(member: MemberHealth, roster: Roster) -> str:
-    """Return why a member's store refuses puts, or an empty string. Its file may be full far below the quota."""
+    """Return the reason why a member's store is rejecting puts, or an empty string.
+
+    The store file can be full even when usage is far below the quota.
+    """
     report = roster.reports.get(member.id)
     failures = () if report is None else report.condition.write_failures
     return next((each.detail for each in failures if each.cause == Cause.QUOTA), "")
 
 
 def without_room(roster: Roster) -> list[MemberHealth]:
-    """Return the members that are not known to have room. Members that have never started are ignored."""
+    """Return the members that are not known to have enough free space, excluding any that have never started."""
     return [
         each
         for each in roster.members
@@ -54,7 +59,10 @@ def _has_room(member: MemberHealth, roster: Roster) -> bool:
 
 
 class AutoDisarm:
-    """Clears NOSPACE after all members have had room for a while. The wait grows each time the alarm returns."""
+    """Clears the NOSPACE alarm once all members have had enough free space for a while.
+
+    The delay increases each time the alarm recurs.
+    """
 
     def __init__(self) -> None:
         self._wait_seconds = WAIT_SECONDS_MIN
@@ -62,11 +70,11 @@ class AutoDisarm:
         self._has_room_since = _NEVER
 
     def due(self, roster: Roster, now: float) -> tuple[AlarmMember, ...]:
-        """Return the alarms to clear, given what the member knows now."""
+        """Return the alarms that should be cleared, based on the member's current view of the cluster."""
         alarms = nospace_alarms(roster)
         if not alarms:
             if self._has_room_since < self._last_on_at:
-                # The alarm cleared during the wait, usually because another member disarmed it first.
+                # The alarm was cleared before the delay expired, usually because another member disarmed it first.
                 self._attempted(now)
             self._has_room_since = _NEVER
             return ()
@@ -83,9 +91,9 @@ class AutoDisarm:
         return alarms
 
     def _attempted(self, now: float) -> None:
-        """Double and restart the wait.
+        """Double the delay and restart the timer.
 
-        The disarm proposal may be lost, or the alarm may return before this member sees it clear.
+        The disarm proposal may be lost, or the alarm may be raised again before this member sees that it was cleared.
         """
         self._wait_seconds = min(2 * self._wait_seconds, WAIT_SECONDS_MAX)
         self._has_room_since = now

@@ -1,7 +1,7 @@
 """Findings about a store that is filling up or full, with advice that depends on the cause.
 
-The findings never name a key, because a verdict is logged and is served without credentials. The suggested commands
-delete no keys, and discard history only if that frees space.
+The findings never include key names, because the verdict is logged and is available without credentials. The suggested
+commands do not delete keys, and they discard history only if doing so frees space.
 """
 
 from __future__ import annotations
@@ -24,25 +24,24 @@ from zetcd.messages.health import StoreSpace
 from zetcd.messages.request_text import printable
 from zetcd.messages.top import StorePressure
 
-#: The codes of these findings.
+#: The codes of the findings about store space.
 SPACE_CODES: Final = ("alarm-nospace", "space-low")
-#: A compaction is suggested only if it frees this share of the quota. Disarming needs the same share to be free.
+#: Compaction is suggested only if it would free at least this percentage of the quota. The same percentage must be free
+#: before disarming is suggested.
 _WORTH_PERCENT: Final = 5
 
-_TOP: Final = Step(
-    "See which clients write the most, and the command that limits them:", "zetcdctl top"
-)
+_TOP: Final = Step("See which clients are writing the most, and how to limit them:", "zetcdctl top")
 _DU: Final = Step("See which prefixes use the most space:", "zetcdctl du")
 _DELETE: Final = Step(
     "Delete keys that you no longer need (zetcdctl del --prefix PREFIX), or raise quota-backend-bytes."
 )
-_AGAIN: Final = Step("After a few seconds, check what is left to do:", "zetcdctl status")
+_AGAIN: Final = Step("Wait a few seconds, then check for remaining problems:", "zetcdctl status")
 _DISARM: Final = "zetcdctl alarm disarm"
 _COMPACT: Final = "zetcdctl compaction --physical current"
 
 
 def space_findings(roster: Roster) -> Iterator[Finding]:
-    """Yield at most one finding: the NOSPACE alarm, or else a warning that the store is filling up."""
+    """Yield a finding if the NOSPACE alarm is active or the store is filling up. The alarm takes precedence."""
     if nospace_alarms(roster):
         yield _alarm(roster)
         return
@@ -60,7 +59,7 @@ def space_findings(roster: Roster) -> Iterator[Finding]:
 
 
 def pressure_of(roster: Roster) -> StorePressure | None:
-    """Return the space pressure that ``top`` must explain, or None if there is no finding about space."""
+    """Return the store usage data needed for the advice in ``top``, or None if there are no space findings."""
     if not roster.members or not any(space_findings(roster)):
         return None
     largest = max(each.store_bytes or 0 for each in roster.members)
@@ -72,7 +71,7 @@ def _space_of(member: MemberHealth, roster: Roster) -> StoreSpace:
     return StoreSpace() if report is None else report.condition.space
 
 
-# --- what is said -----------------------------------------------------------------------------------
+# --- descriptions -----------------------------------------------------------------------------------
 
 
 def _joined(*sentences: str) -> str:
@@ -80,7 +79,7 @@ def _joined(*sentences: str) -> str:
 
 
 def _usage(member: MemberHealth, space: StoreSpace) -> str:
-    text = f"The store of {label(member)} uses {percent_used(member)} % of its quota"
+    text = f"The store on {label(member)} is using {percent_used(member)} % of its quota"
     if space.live_bytes is None:
         return f"{text}."
     history = _history_bytes(member, space)
@@ -99,13 +98,13 @@ def _growth(space: StoreSpace) -> str:
     minutes = max(1, round(space.full_seconds / 60))
     hours = counted(round(minutes / 60), "hour", "hours")
     left = hours if minutes >= 2 * 60 else counted(minutes, "minute", "minutes")
-    what = "Live keys grow" if live >= history else "History grows"
+    what = "Live data is growing" if live >= history else "History is growing"
     return (
-        f"{what}: at {mebibytes(live + history)} an hour, the store will be full in about {left}."
+        f"{what}. At {mebibytes(live + history)} per hour, the store will be full in about {left}."
     )
 
 
-# --- what is advised --------------------------------------------------------------------------------
+# --- advice -----------------------------------------------------------------------------------------
 
 
 def _prevention(member: MemberHealth, space: StoreSpace) -> tuple[Step, ...]:
@@ -116,7 +115,7 @@ def _prevention(member: MemberHealth, space: StoreSpace) -> tuple[Step, ...]:
         is_history = _compaction_makes_room(member, space) and _is_worth_compacting(member, space)
     if not is_history:
         return (_TOP, _DU, _DELETE, _AGAIN)
-    return (_TOP, _DU, _retention(space), _compaction("If that cannot wait, discard"))
+    return (_TOP, _DU, _retention(space), _compaction("If you need space right away, discard"))
 
 
 def _compaction_makes_room(member: MemberHealth, space: StoreSpace) -> bool:
@@ -131,12 +130,15 @@ def _is_worth_compacting(member: MemberHealth, space: StoreSpace) -> bool:
 def _retention(space: StoreSpace) -> Step:
     if space.compacts:
         return Step("Shorten auto-compaction-retention, or raise quota-backend-bytes.")
-    return Step("Set auto-compaction-retention on every member, unless clients compact.")
+    return Step(
+        "Set auto-compaction-retention on every member, unless your clients run compactions themselves."
+    )
 
 
 def _compaction(beginning: str) -> Step:
     return Step(
-        f"{beginning} the history of all keys; this cancels watches that are behind:", _COMPACT
+        f"{beginning} the history of all keys (this cancels any watches that have fallen behind):",
+        _COMPACT,
     )
 
 
@@ -145,14 +147,16 @@ def _alarm(roster: Roster) -> Finding:
     space = _space_of(member, roster)
     refusing = next((each for each in roster.members if refusal_of(each, roster)), None)
     if percent_used(member) >= ROOM_PERCENT:
-        text = _joined("The alarm NOSPACE is on.", _usage(member, space))
+        text = _joined("The NOSPACE alarm is active.", _usage(member, space))
         steps = _recovery(member, space, roster)
     elif refusing is not None:
         reason = printable(refusal_of(refusing, roster))
-        text = f"The alarm NOSPACE is on. The store of {label(refusing)} is full ({reason})."
-        steps = (Step("Once the store has room, check what is left to do:", _AGAIN.command),)
+        text = f"The NOSPACE alarm is active. The store on {label(refusing)} is full ({reason})."
+        steps = (
+            Step("Once the store has free space, check for remaining problems:", _AGAIN.command),
+        )
     else:
-        text = "The alarm NOSPACE is on, though every member that reports its size has room."
+        text = "The NOSPACE alarm is active, although all members that report their store size have free space."
         steps = _disarming(roster)
     # Disarming would also clear CORRUPT, and nothing can be deleted while that alarm is active.
     is_corrupt = any(each.alarm is AlarmType.CORRUPT for each in roster.alarms)
@@ -165,15 +169,15 @@ def _disarms_itself(roster: Roster) -> bool:
 
 
 def _disarming(roster: Roster) -> tuple[Step, ...]:
-    """Return the step that clears the alarm once there is room."""
+    """Return the step for clearing the alarm once space has been freed."""
     if not _disarms_itself(roster):
         return (Step("Disarm the alarm:", _DISARM),)
     if unknown := without_room(roster):
-        text = f"It stays on until the store size of {listed(unknown)} is known. To disarm it now:"
+        text = f"The alarm will remain active until the store size of {listed(unknown)} is known. To disarm it now:"
         return (Step(text, _DISARM),)
     return (
         Step(
-            "It clears automatically, with a longer delay each time it recurs. To disarm it now:",
+            "The alarm will clear automatically, after a delay that increases each time it recurs. To disarm it now:",
             _DISARM,
         ),
     )
@@ -186,17 +190,17 @@ def _recovery(member: MemberHealth, space: StoreSpace, roster: Roster) -> tuple[
         # The live data has not been measured yet, or the member's version does not measure it.
         steps += [_DELETE, _compaction("If du shows a lot of history, discard")]
     elif _compaction_makes_room(member, space):
-        steps += [_compaction("A compaction makes room. Discard"), _retention(space)]
+        steps += [_compaction("Compaction will free up space. Discard"), _retention(space)]
     else:
-        steps.append(Step(f"Live keys fill the store. {_DELETE.text}"))
+        steps.append(Step(f"Live keys take up most of the store. {_DELETE.text}"))
         if _is_worth_compacting(member, space):
             steps.append(_compaction("To free a little space, discard"))
     if percent_used(member) <= 100 - 2 * _WORTH_PERCENT:
-        steps.append(Step("To allow writes into the remaining space, disarm the alarm:", _DISARM))
+        steps.append(Step("To let writes use the remaining space, disarm the alarm:", _DISARM))
     if _disarms_itself(roster) and all(each.answers for each in without_room(roster)):
         steps.append(
             Step(
-                f"The alarm clears automatically once every member is below {ROOM_PERCENT} % of its quota."
+                f"The alarm will clear automatically once every member is below {ROOM_PERCENT} % of its quota."
             )
         )
     return (*steps, _AGAIN)

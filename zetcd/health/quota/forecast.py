@@ -1,12 +1,12 @@
-"""Predicts from a store's recent sizes when it will be full.
+"""Predicts when a store will be full, based on its recent growth.
 
-Only steady growth counts. Each window is split into four parts, and the part that grew least gives the rate, so a
-single bulk load is not mistaken for a trend. A short window detects rapid growth early, but predicts only a short
-time ahead.
+The forecast considers only steady growth. Each sampling window is split into four parts, and the rate is taken from the
+part with the least growth, so that a single bulk load is not mistaken for a trend. A short window detects rapid growth
+early, but is used only for short-term predictions.
 
-Live keys can grow indefinitely. History grows only until compactions remove as much as is written, so the rise
-between two compactions is not a trend either. The samples are kept in memory; after a restart, the verdict relies
-on the other members' forecasts.
+Live data can grow indefinitely, whereas history levels off once compactions remove as much data as is written. The
+increase between two compactions is therefore not treated as a trend. Samples are stored only in memory, so after a
+restart the verdict relies on the other members' forecasts.
 """
 
 from __future__ import annotations
@@ -19,32 +19,33 @@ from typing import Final, NamedTuple
 from zetcd.health.quota.disarm import ROOM_PERCENT
 
 _HOUR: Final = 3600.0
-#: The length of each sampling window, and how far ahead it may predict.
+#: The length and forecast horizon of each sampling window.
 _WINDOWS: Final = ((_HOUR / 3, 3 * _HOUR), (_HOUR, 6 * _HOUR), (4 * _HOUR, 24 * _HOUR))
 _PARTS: Final = 4
 _SAMPLE_SECONDS: Final = 30.0
 _SAMPLES_MAX: Final = int(_WINDOWS[-1][0] / _SAMPLE_SECONDS) + 2
-#: Members compact at least this often. The same is assumed of clients until two compactions have been seen.
+#: Maximum interval between automatic compactions. Clients are assumed to compact at the same interval until two
+#: compactions have been observed.
 _COMPACTION_SECONDS: Final = _HOUR
-#: In mode ``revision``, members compact this often.
+#: Interval between automatic compactions in ``revision`` mode.
 _REVISION_CHECK_SECONDS: Final = 300.0
 _NEVER: Final = float("inf")
 
 
 class Retention(NamedTuple):
-    """How much history automatic compaction keeps. It is disabled if both fields are 0."""
+    """The amount of history that automatic compaction retains. If both fields are 0, the feature is disabled."""
 
     seconds: float = 0
     revisions: int = 0
 
 
 class Reading(NamedTuple):
-    """One measurement of a store."""
+    """A store's size and revisions at one point in time."""
 
     used_bytes: int
     revision: int
     compact_revision: int = 0
-    #: Whether history is still being removed.
+    #: Whether a compaction is still in progress.
     is_compacting: bool = False
 
 
@@ -76,7 +77,7 @@ class _Series:
             index = max(1, bisect_left(self.samples, moment, key=lambda each: each[0]))
             (before, first), (after, second) = self.samples[index - 1], self.samples[index]
             if after - before > 2 * part:
-                # A single bulk load between two samples would be mistaken for steady growth.
+                # The samples are too far apart, so a single bulk load between them would be mistaken for steady growth.
                 return None
             values.append(first + (second - first) * (moment - before) / (after - before))
         return max(0.0, min(later - earlier for later, earlier in pairwise(values)) / part)
@@ -118,7 +119,7 @@ class Forecaster:
 
     @property
     def needs_measuring(self) -> bool:
-        """Whether the store is nearly full or grows fast, so that `measured` should be called at intervals."""
+        """Whether `measured` should be called periodically because the store is nearly full or is growing quickly."""
         room = self._quota_bytes - self._last.used_bytes
         return self._last.used_bytes * 100 >= ROOM_PERCENT * self._quota_bytes or any(
             (self._added.rate(window / _PARTS, parts=1) or 0) * _WINDOWS[-1][1] >= room
@@ -136,12 +137,12 @@ class Forecaster:
         """The estimated size after compacting all history; None if it has not been measured."""
         if self._live_bytes is None:
             return None
-        # Count growth since the measurement as live data, so that the free space is not overestimated.
+        # Treat any growth since the last measurement as live data, to avoid overestimating the free space.
         since = max(0, self._last.used_bytes - self._measured_bytes)
         return min(self._last.used_bytes, round(self._live_bytes * self._overhead) + since)
 
     def forecast(self, now: float) -> Forecast | None:
-        """Return the forecast of the shortest window that predicts a full store, or None if no window does."""
+        """Return the forecast from the shortest window that predicts the store will fill up, or None if none does."""
         room = self._quota_bytes - self._last.used_bytes
         for window, ahead in _WINDOWS:
             added, live = self._added.rate(window), self._live.rate(window)
@@ -161,7 +162,7 @@ class Forecaster:
         return None
 
     def _history_grows_for(self, rate: float, window: float, now: float) -> float:
-        """Return the seconds until history that grows at this rate has reached its peak."""
+        """Return the number of seconds until the history reaches its peak size, given its growth rate."""
         last, kept = self._last, self._retention
         since, usual = now - self._compacted_at, self._compaction_seconds
         # If a compaction is overdue, assume that compactions have stopped.
@@ -170,7 +171,7 @@ class Forecaster:
         if kept.seconds:
             interval = min(kept.seconds, _COMPACTION_SECONDS)
             if is_compacted and usual < interval / 2:
-                # Clients compact more often than automatic compaction would.
+                # Clients are compacting more often than automatic compaction would.
                 return until_next
             history_bytes = last.used_bytes - (self.live_bytes or 0)
             return max(0.0, kept.seconds + interval - history_bytes / rate)

@@ -16,17 +16,17 @@ from zetcd.messages.top import Flow, MemberTraffic, StorePressure, Usage
 
 K = TypeVar("K", bound=str | bytes)
 
-#: Maximum number of rows in a table, not counting the row that sums up the rest.
+#: Maximum number of rows in a table, excluding the final row that aggregates the rest.
 ROWS_MAX: Final = 10
-#: A prefix with a smaller share of the load is merged into its parent.
+#: A prefix that accounts for less than this fraction of the load is merged into its parent.
 _PREFIX_SHARE_MIN: Final = 0.03
 
 
 class Row(msgspec.Struct, frozen=True, kw_only=True):
-    """A user, an address or a prefix, and its `Usage`."""
+    """A table row that shows the `Usage` of a user, address or prefix."""
 
-    #: Only the name for the row's own table is set; it is empty if the calls had none. A row without any name
-    #: represents the remaining clients, or the total.
+    #: Only one of ``user``, ``address`` and ``prefix`` is set, depending on the table. It is empty if the calls had no
+    #: such value. If none is set, the row represents the remaining clients or the total.
     user: str | None = None
     address: str | None = None
     prefix: bytes | None = None
@@ -40,7 +40,7 @@ class Row(msgspec.Struct, frozen=True, kw_only=True):
 
 
 class Missing(msgspec.Struct, frozen=True):
-    """A member whose traffic is not counted, or not all of it."""
+    """A member whose traffic is partly or entirely missing from the results."""
 
     member: str
     #: The machine-readable reason: ``no-answer``, ``older-release`` or ``gateway-silent``.
@@ -49,11 +49,11 @@ class Missing(msgspec.Struct, frozen=True):
 
 
 class Top(msgspec.Struct, frozen=True, kw_only=True):
-    """The answer to the call ``top``."""
+    """The response to a ``top`` request."""
 
     #: Length of the period that the tables cover.
     seconds: int
-    #: Names of the members that answered.
+    #: Names of the members that responded.
     members: tuple[str, ...]
     missing: tuple[Missing, ...]
     total: Row
@@ -61,9 +61,11 @@ class Top(msgspec.Struct, frozen=True, kw_only=True):
     users: tuple[Row, ...]
     addresses: tuple[Row, ...]
     prefixes: tuple[Row, ...]
-    #: Advice about the main writer if the store is full or filling up, and otherwise about the heaviest client.
+    #: Advice about the heaviest writer if the store is full or filling up, or otherwise about the client with the
+    #: highest load.
     advice: Step
-    #: A limit for the highest load, if `advice` is about a store that is not full yet.
+    #: A suggested limit for the heaviest client. Set only if `advice` concerns a store that is filling up but is not
+    #: full yet.
     load_advice: Step | None = None
 
 
@@ -79,7 +81,10 @@ def top_of(
     has_users: bool = False,
     pressure: StorePressure | None = None,
 ) -> Top:
-    """Sum the members' traffic. ``limits`` are the current limits; ``has_users`` means authentication is enabled."""
+    """Aggregate the traffic of all members.
+
+    ``limits`` contains the current limits, and ``has_users`` indicates whether authentication is enabled.
+    """
     gateways = [each for member in members for each in member.gateways]
     flows = [flow for each in gateways for flow in each.flows]
     seconds = max([1, *(round(each.seconds) for each in gateways)])
@@ -105,19 +110,21 @@ def top_of(
 def _missing(member: MemberTraffic) -> Iterator[Missing]:
     name = printable(member.name)
     if member.is_older:
-        text = f"{name} runs a release before 0.4.0, so its clients are not counted."
+        text = f"{name} is running a release older than 0.4.0, so its clients are not included."
         yield Missing(member.name, "older-release", text)
     elif not member.gateways:
-        text = f"{name} did not answer, so its clients are not counted."
+        text = f"{name} did not respond, so its clients are not included."
         yield Missing(member.name, "no-answer", text)
     else:
         for gateway in member.silent_gateways:
-            text = f"{printable(gateway)} of {name} did not answer, so its clients are not counted."
+            text = (
+                f"{printable(gateway)} on {name} did not respond, so its clients are not included."
+            )
             yield Missing(member.name, "gateway-silent", text)
 
 
 def _by_prefix(flows: Sequence[Flow]) -> dict[bytes | None, Usage]:
-    """Return rows that do not overlap: each has the keys below its prefix that have no row of their own."""
+    """Group usage by prefix. Rows do not overlap: each key counts toward the longest prefix that has a row."""
     table = summed((each.prefix, each.usage) for each in flows)
     light = _PREFIX_SHARE_MIN * load_of(total_of(flows))
     for length in range(max(map(len, table), default=0), 0, -1):
@@ -129,7 +136,7 @@ def _by_prefix(flows: Sequence[Flow]) -> dict[bytes | None, Usage]:
 
 
 def _ranked(table: dict[K | None, Usage]) -> list[tuple[K | None, Usage]]:
-    """Return the heaviest rows, then one for all others."""
+    """Return the rows with the highest load, followed by a row that aggregates the rest."""
     named = [row for row in table.items() if row[0] is not None]
     named.sort(key=lambda row: (-load_of(row[1]), row[0]))
     others = table.get(None, Usage())

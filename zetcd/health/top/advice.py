@@ -1,4 +1,4 @@
-"""Finds the client that overloads or fills the cluster, and suggests a limit that affects few other clients.
+"""Identifies the client that is overloading or filling up the cluster, and suggests a narrowly targeted limit.
 
 Limits apply to users and prefixes, not to addresses. If the client has no user of its own, the limit is suggested for
 the prefix that it uses most. The advice warns if the limit would also affect other clients.
@@ -21,22 +21,23 @@ from zetcd.messages.limits import Limit
 from zetcd.messages.request_text import printable
 from zetcd.messages.top import Flow, GatewayTraffic, Usage
 
-#: A client stands out if it has this many times the load of the next one, or half of the total load.
+#: A client is considered dominant if it generates this many times the load of the next busiest client, or half of the
+#: total load.
 _STANDS_OUT: Final = 5
-#: Load per second below which no client is considered heavy.
+#: Minimum load per second for a client to be considered heavy.
 _HEAVY_LOAD: Final = 20
-#: A client that has written less than this share of the store is not blamed for its size.
+#: A client is blamed for the store's growth only if its writes amount to at least this fraction of the store size.
 _GROWTH_SHARE_MIN: Final = 0.1
 #: A suggested limit allows `_CUT` times the heavy client's load, plus `_ROOM` times the load of the other clients.
 _CUT: Final = 0.1
 _ROOM: Final = 2
-#: No limit on the write rate or on watchers is suggested for a client that stays below these thresholds.
+#: A write rate or watcher limit is suggested only if the client reaches the corresponding threshold.
 _WRITE_RATE_MIN: Final = 64 * 1024
 _WATCHERS_MIN: Final = 1_000
 #: Traffic from one user and address is treated as several clients (behind a proxy, for example) if it uses more than
 #: this many additional prefixes.
 _FURTHER_PREFIXES_MAX: Final = 2
-#: The flag of ``limit set`` for each numeric field of a `Limit`.
+#: Maps each numeric field of `Limit` to the corresponding ``limit set`` flag.
 _FLAGS: Final = {
     "requests": "requests",
     "write_rate": "write-rate",
@@ -58,18 +59,18 @@ def advice_for(
     own = _heaviest_client(flows)
     if has_users and own and not own[0].user and _is_heavy(own, flows, seconds):
         return Step(
-            f"The highest load comes from {_address(own[0])}, with log-ins or without a valid user. "
-            "Limits do not apply to such calls: stop the client at that address."
+            f"The highest load comes from {_address(own[0])} and consists of logins or calls without a valid "
+            "user. Limits do not apply to these calls, so stop the client at that address instead."
         )
     own, place = _suspect(flows, needs_user=has_users)
     if not own:
         return Step("No client has used the cluster in this period.")
     if not _is_heavy(own, flows, seconds):
-        return Step("No client stands out.")
+        return Step("No single client stands out as a source of high load.")
     if place is None:
         return Step(
-            f"The highest load comes from {_address(own[0])}, without a user or a common prefix. No limit "
-            "can target that client: stop it at that address, or give each client a user."
+            f"The highest load comes from {_address(own[0])}. That client cannot be limited because its calls "
+            "have no user or common prefix. Stop the client at that address, or give each client its own user."
         )
     text = _sentences(place, own, flows, seconds)
     return _limiting(text, place, _numbers(place, set(own), gateways, seconds), limits)
@@ -78,23 +79,24 @@ def advice_for(
 def growth_advice(
     gateways: Sequence[GatewayTraffic], store_bytes: int, limits: Sequence[Limit]
 ) -> Step:
-    """Return what to do about the client that has filled a store, even if it stopped long ago."""
+    """Return advice about the client that filled up the store, even if it stopped writing long ago."""
     spans = latest_writes((span for each in gateways for span in each.writes), store_bytes)
     flows = [flow for each in spans for flow in each.flows]
     own, place = _suspect(flows)
     size = total_of(own).received_bytes
     if size <= _GROWTH_SHARE_MIN * store_bytes:
-        text = "No single client has written much of the store since the members started."
+        text = "No single client has written a large share of the stored data since the members started."
         return Step(f"{text} See which prefixes use the most space:", "zetcdctl du")
     mine = set(own)
     active = [each for each in spans if mine.intersection(each.flows)]
     text = (
-        f"The largest writer to the store is {_who(own[0])}: about {mebibytes(int(size))}"
-        f"{_below(_main_prefix(own))}, {_until(min(each.age_seconds for each in active))}."
+        f"The heaviest writer is {_who(own[0])}, which wrote about "
+        f"{mebibytes(int(size))}{_below(_main_prefix(own))}, {_until(min(each.age_seconds for each in active))}."
     )
     if place is None:
         return Step(
-            f"{text} No limit can target that client: stop it at its address, or give each client a user."
+            f"{text} That client cannot be targeted by a limit. Stop it on its host, or give each client its own "
+            "user."
         )
     shared = total_of(each for each in flows if _covers(place, each) and each not in mine)
     rate = (_CUT * size + _ROOM * shared.received_bytes) / max(
@@ -109,21 +111,23 @@ def _until(age_seconds: float) -> str:
     if not minutes:
         return "most recently within the last minute"
     ago = counted(minutes, "minute", "minutes") if minutes < 120 else f"{minutes // 60} hours"
-    return f"with no writes for at least {ago}"
+    return f"but has not written for at least {ago}"
 
 
 def _limiting(text: str, place: Limit, numbers: dict[str, int], limits: Sequence[Limit]) -> Step:
     before = next((each for each in limits if Limit(each.user, each.prefix) == place), place)
     lower = {name: n for name, n in numbers.items() if not 0 < getattr(before, name) <= _ROOM * n}
     if not lower:
-        return Step(f"{text} Its limit is low enough already: the tables count refused calls too.")
-    text += " If this load is unwanted, the following limit cuts it to about a tenth:"
+        return Step(
+            f"{text} The existing limit is already low enough. Note that the tables also count rejected calls."
+        )
+    text += " If this load is unwanted, the following limit will reduce it to about a tenth:"
     # `limit set` replaces the whole limit, so the command repeats the existing values.
     return Step(text, _command(replace(before, **lower)))
 
 
 def _suspect(flows: Sequence[Flow], *, needs_user: bool = False) -> tuple[list[Flow], Limit | None]:
-    """Return the flows of the heaviest client that a limit would cover, and the user or prefix to limit."""
+    """Return the heaviest client's flows that a limit would cover, along with the user or prefix to limit."""
     own = _heaviest_client([each for each in flows if each.user or not needs_user])
     place = _place_for(own, flows) if own else None
     return [each for each in own if place is None or _covers(place, each)], place
@@ -139,7 +143,7 @@ def _heaviest_client(flows: Sequence[Flow]) -> list[Flow]:
 
 
 def _main_prefix(own: Sequence[Flow]) -> bytes:
-    """Return the dominant prefix, descending as long as one child prefix stands out."""
+    """Return the client's main prefix, descending the hierarchy for as long as one child dominates the load."""
     prefix = b""
     while True:
         below = [each for each in own if each.prefix.startswith(prefix)]
@@ -153,7 +157,7 @@ def _main_prefix(own: Sequence[Flow]) -> bytes:
 
 
 def _child(parent: bytes, prefix: bytes) -> bytes:
-    """Return the level of ``prefix`` that is right below ``parent``."""
+    """Return ``prefix`` truncated to one level below ``parent``."""
     while len(parent_of(prefix)) > len(parent):
         prefix = parent_of(prefix)
     return prefix
@@ -165,7 +169,10 @@ def _stands_out(first: float, second: float, whole: float) -> bool:
 
 
 def _place_for(own: Sequence[Flow], flows: Sequence[Flow]) -> Limit | None:
-    """Return the user or prefix to limit. A user is preferred, because using other keys cannot evade that limit."""
+    """Return the user or prefix to limit.
+
+    A user limit is preferred, because the client cannot evade it by switching to other keys.
+    """
     user, address, prefix = own[0].user, own[0].address, _main_prefix(own)
     by_prefix = Limit(prefix=prefix) if prefix else None
     if not user or "\0" in user or user.endswith("\n"):
@@ -191,7 +198,11 @@ def _load(flows: Sequence[Flow]) -> float:
 
 
 def _is_heavy(own: Sequence[Flow], flows: Sequence[Flow], seconds: int) -> bool:
-    """Whether a client is busy, and has several times the median load of the others or half of the total."""
+    """Return whether a client is generating unusually high load.
+
+    The client must be busy, and must account for either half of the total load or several times the median load of the
+    other clients.
+    """
     mine = set(own)
     others = summed(
         ((each.user, each.address, each.prefix), each.usage) for each in flows if each not in mine
@@ -205,7 +216,7 @@ def _is_heavy(own: Sequence[Flow], flows: Sequence[Flow], seconds: int) -> bool:
 def _numbers(
     place: Limit, own: set[Flow], gateways: Sequence[GatewayTraffic], seconds: int
 ) -> dict[str, int]:
-    """Return the values for a limit. It applies to each gateway separately, so the busiest one determines them."""
+    """Return the suggested limit values. Limits are enforced per gateway, so the busiest gateway is used."""
     requests = write_rate = watches = 0.0
     for gateway in gateways:
         covered = [each for each in gateway.flows if _covers(place, each)]
@@ -235,8 +246,8 @@ def _sentences(place: Limit, own: Sequence[Flow], flows: Sequence[Flow], seconds
     """Describe the heaviest client, and the other clients that the limit would affect."""
     percent = 100 * _load(own) / (_load(flows) or 1)
     return (
-        f"The highest load{_below(place.prefix)} comes from {_who(own[0])}: "
-        f"{percent:.0f} % of all, with {_rates(total_of(own), seconds)}.{_side_effect(place, own, flows)}"
+        f"The highest load{_below(place.prefix)} comes from {_who(own[0])}: {percent:.0f} % of the total, with "
+        f"{_rates(total_of(own), seconds)}.{_side_effect(place, own, flows)}"
     )
 
 
@@ -245,8 +256,8 @@ def _side_effect(place: Limit, own: Sequence[Flow], flows: Sequence[Flow]) -> st
     if not any(_covers(place, each) and each not in mine for each in flows):
         return ""
     return (
-        f" Other clients share this {'prefix' if place.prefix else 'user'}, and may be refused too. To "
-        "spare them, give this client its own user, or stop it at its address."
+        f" Other clients share this {'prefix' if place.prefix else 'user'}, so their requests may also be "
+        "rejected. To avoid that, give this client its own user, or stop it on its host."
     )
 
 
@@ -261,7 +272,7 @@ def _below(prefix: bytes) -> str:
 def _rates(usage: Usage, seconds: int) -> str:
     calls = usage.calls / seconds
     watchers = f" and {usage.watchers:,.0f} watchers" if usage.watchers >= _WATCHERS_MIN else ""
-    return f"{calls:,.{int(calls < 10)}f} calls a second{watchers}"
+    return f"{calls:,.{int(calls < 10)}f} calls per second{watchers}"
 
 
 def _address(flow: Flow) -> str:
@@ -271,7 +282,7 @@ def _address(flow: Flow) -> str:
 
 
 def shown_prefix(prefix: bytes) -> str:
-    """Return a prefix as one unambiguous line."""
+    """Format a prefix for display on a single line, escaping any ambiguous characters."""
     return printable(prefix.replace(b"\\", b"\\\\").decode("utf-8", "backslashreplace"))
 
 

@@ -1,4 +1,7 @@
-"""Sums the traffic by client and prefix, and merges small flows to limit their number without changing the totals."""
+"""Aggregates traffic into flows by client and prefix.
+
+Small flows are merged to limit the number of flows without changing the totals.
+"""
 
 from __future__ import annotations
 
@@ -10,14 +13,14 @@ from typing import Final, TypeVar
 from zetcd.messages.top import Flow, Usage
 
 K = TypeVar("K")
-#: User, address and prefix of a `Flow`.
+#: The user, address and prefix that identify a `Flow`.
 Source = tuple[str | None, str | None, bytes]
 
-#: A key's prefix is limited to this many bytes and levels.
+#: Maximum length of a key prefix in bytes, and its maximum number of levels.
 PREFIX_BYTES_MAX: Final = 128
 _LEVELS_MAX: Final = 6
-#: The number of bytes that counts as the load of one call. Received bytes cost more, as every member writes most of
-#: them.
+#: The number of transferred bytes that counts as one call when calculating load. Received bytes are weighted more
+#: heavily, because every member has to write most of them.
 _RECEIVED_BYTES_PER_CALL: Final = 1024
 _SENT_BYTES_PER_CALL: Final = 16 * 1024
 
@@ -27,7 +30,7 @@ _FIRST_WORD: Final = re.compile(rb"/?[^\0\n:_.\d-]*[:_.-]?")
 
 
 def prefix_of(key: bytes) -> bytes:
-    """Return a key up to its last slash, or its first word if it has no slash.
+    """Return the part of a key up to its last slash, or its first word if it contains no slash.
 
     >>> [prefix_of(key) for key in (b"/a/b/c", b"/a/", b"job-17", b"key17", b"17")]
     [b'/a/b/', b'/a/', b'job-', b'key', b'']
@@ -44,14 +47,14 @@ def parent_of(prefix: bytes) -> bytes:
 
 
 def load_of(usage: Usage) -> float:
-    """Return the load, measured in calls, by which users, addresses and prefixes are ranked."""
+    """Return the load score used to rank users, addresses and prefixes. One unit is equivalent to one call."""
     sent_bytes = usage.sent_bytes + usage.backlog_bytes
     weighed = usage.received_bytes / _RECEIVED_BYTES_PER_CALL + sent_bytes / _SENT_BYTES_PER_CALL
     return usage.calls + usage.watchers + weighed
 
 
 def added(one: Usage, other: Usage) -> Usage:
-    """Return the sum of two usages."""
+    """Return the sum of two `Usage` values."""
     return Usage(
         one.calls + other.calls,
         one.received_bytes + other.received_bytes,
@@ -64,13 +67,13 @@ def added(one: Usage, other: Usage) -> Usage:
 
 
 def add(table: dict[K, Usage], key: K, usage: Usage) -> None:
-    """Add to one row of a table."""
+    """Add ``usage`` to the table row for ``key``."""
     known = table.get(key)
     table[key] = usage if known is None else added(known, usage)
 
 
 def summed(rows: Iterable[tuple[K, Usage]]) -> dict[K, Usage]:
-    """Return the sum for each key."""
+    """Return the total usage for each key."""
     table: dict[K, Usage] = {}
     for key, usage in rows:
         add(table, key, usage)
@@ -85,8 +88,9 @@ def total_of(flows: Iterable[Flow]) -> Usage:
 def folded(table: dict[Source, Usage], flows_max: int) -> dict[Source, Usage]:
     """Merge flows until at most ``flows_max`` remain, without changing the totals.
 
-    The heaviest stay as they are. The others lose the levels of their prefixes one by one, then their address, then
-    their user. So a client that spreads its load over many prefixes becomes one heavy flow.
+    The heaviest flows are left unchanged. The others are generalized by dropping one prefix level at a time, then the
+    address, and finally the user. As a result, a client that spreads its load over many prefixes shows up as a single
+    heavy flow.
     """
     while len(table) > flows_max:
         kept = set(nlargest(flows_max // 2, table, key=lambda each: load_of(table[each])))

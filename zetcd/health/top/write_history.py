@@ -1,4 +1,7 @@
-"""Records who has written since the gateway started, because a full store may be noticed long after the writes."""
+"""Records which clients have written data since the gateway started.
+
+This history is needed because a full store may not be noticed until long after the writes that filled it.
+"""
 
 from __future__ import annotations
 
@@ -15,19 +18,19 @@ _FLOWS_MAX: Final = 8
 class _Span(NamedTuple):
     began: float
     ended: float
-    #: The total duration of the periods in this span that had writes.
+    #: The total duration of this span's periods that contained writes.
     seconds: float
     table: dict[Source, Usage]
 
 
 class WriteHistory:
-    """The writes of one gateway in a fixed number of spans. Older spans cover more time."""
+    """Summarizes a gateway's writes in a fixed number of time spans. Older spans cover longer periods."""
 
     def __init__(self) -> None:
         self._spans: list[_Span] = []
 
     def note(self, table: dict[Source, Usage], seconds: float, now: float) -> None:
-        """Record the writes of the period that has just ended."""
+        """Record the writes made during the period that has just ended."""
         spans = self._spans
         if table:
             spans.append(_Span(now - seconds, now, seconds, folded(table, _FLOWS_MAX)))
@@ -42,7 +45,7 @@ class WriteHistory:
     def report(
         self, current: dict[Source, Usage], seconds: float, now: float
     ) -> tuple[WriteSpan, ...]:
-        """Return all spans, including the current period, which has lasted for ``seconds``."""
+        """Return all spans, including one for the current period, which began ``seconds`` ago."""
         spans = [*self._spans, _Span(now - seconds, now, seconds, folded(current, _FLOWS_MAX))]
         return tuple(
             WriteSpan(
@@ -56,7 +59,7 @@ class WriteHistory:
 
 
 def _blur(older: _Span, newer: _Span, now: float) -> float:
-    """Return the duration of two spans if they were merged, relative to their age."""
+    """Return the combined duration of two spans divided by their age."""
     return (newer.ended - older.began) / (now - newer.ended + 1)
 
 
@@ -65,7 +68,7 @@ def latest_writes(spans: Iterable[WriteSpan], store_bytes: int) -> list[WriteSpa
     found: list[WriteSpan] = []
     size = reach = 0.0
     for span in sorted(spans, key=lambda each: each.age_seconds):
-        # The spans of other gateways that overlap the last one count too.
+        # Also include spans from other gateways that overlap the last selected span.
         if 2 * size >= store_bytes and span.age_seconds >= reach - 1:
             break
         if 2 * size < store_bytes:

@@ -1,4 +1,7 @@
-"""The machine-readable verdict. Its JSON is stable: fields and finding codes are only added."""
+"""Defines the machine-readable verdict.
+
+The JSON format is stable: fields and finding codes may be added, but are never changed or removed.
+"""
 
 from __future__ import annotations
 
@@ -12,19 +15,19 @@ from zetcd.messages.recovery import Recoverable
 
 
 class Status(StrEnum):
-    """The verdict in one word."""
+    """The overall health status of a cluster."""
 
     HEALTHY = "healthy"
-    #: Writes work, and something needs attention.
+    #: Writes are working, but a problem requires attention.
     WARNING = "warning"
-    #: Writes work, but a voter is unhealthy, and the cluster cannot tolerate another failure.
+    #: Writes are working, but a voter is unhealthy and the cluster cannot tolerate another failure.
     AT_RISK = "at-risk"
-    #: Writes are refused or stopped.
+    #: Writes are being rejected or have stopped.
     UNAVAILABLE = "unavailable"
     UNKNOWN = "unknown"
 
 
-#: Exit codes of ``--check``. zetcd and zetcdctl use the nonzero ones for nothing else.
+#: Exit codes for ``--check``. The nonzero codes are reserved for this purpose in both zetcd and zetcdctl.
 EXIT_CODES: Final = {
     Status.HEALTHY: 0,
     Status.WARNING: 20,
@@ -38,10 +41,10 @@ class Writes(StrEnum):
     """Whether the cluster accepts writes."""
 
     WORK = "work"
-    #: Writes fail despite a quorum: an alarm is active, the assessing member has seen writes fail, or the cluster
-    #: is a standby.
+    #: Writes are failing even though the cluster has a quorum. Either an alarm is active, the assessing member has
+    #: observed write failures, or the cluster is a standby.
     REFUSED = "refused"
-    #: There is no leader, it cannot commit, or no voter serves clients.
+    #: There is no leader, the leader cannot commit, or no voter is serving clients.
     STOPPED = "stopped"
     UNKNOWN = "unknown"
 
@@ -49,24 +52,25 @@ class Writes(StrEnum):
 class MemberState(StrEnum):
     """The state of a member. If several states apply, the first one is used."""
 
-    #: The process with this member's id comes from another bootstrap, restore or import, or its log contradicts the
-    #: cluster's.
+    #: The process using this member's id originates from a different bootstrap, restore or import, or its log conflicts
+    #: with the cluster's log.
     FOREIGN = "foreign"
-    #: The member was added, but has never run.
+    #: The member has been added but has never started.
     UNSTARTED = "unstarted"
-    #: The leader cannot reach the member. If there is no leader, the assessing member cannot reach it.
+    #: The member is unreachable from the leader or, if there is no leader, from the assessing member.
     MISSING = "missing"
-    #: The member's log is new and has no vote yet.
+    #: The member has a new log and cannot vote yet.
     RECOVERING = "recovering"
-    #: The member lacks entries that were committed some seconds ago, or is replaying its log and serves no data yet.
+    #: The member is missing entries that were committed several seconds ago, or it is replaying its log and cannot
+    #: serve data yet.
     BEHIND = "behind"
-    #: The member's disk or apply actor does not keep up.
+    #: The member's disk or apply actor cannot keep up.
     SLOW = "slow"
     OK = "ok"
 
 
 class Severity(StrEnum):
-    """How much a finding matters; a note does not change the status."""
+    """The severity of a finding. Notes do not affect the overall status."""
 
     CRITICAL = "critical"
     WARNING = "warning"
@@ -84,20 +88,20 @@ class Certificate(msgspec.Struct, frozen=True):
 class MemberHealth(msgspec.Struct, frozen=True, kw_only=True):
     """The health of one member. None or an empty string means that a field is unknown."""
 
-    #: The member id in hexadecimal, as ``member list`` prints it.
+    #: The member id in hexadecimal, as printed by ``member list``.
     id: str
     name: str
     state: MemberState
     is_leader: bool = False
     is_learner: bool = False
-    #: Version of zetcd; for a missing member, the last one known.
+    #: The member's zetcd version, or its last known version if the member is missing.
     version: str = ""
     #: The number of committed entries that the member has not acknowledged to the leader.
     lag: int | None = None
     store_bytes: int | None = None
     quota_bytes: int | None = None
     certificates: tuple[Certificate, ...] = ()
-    #: What the member could recover. Members report it only while they have no leader.
+    #: The data that could be recovered from this member. Reported only while the member has no leader.
     recoverable: Recoverable | None = None
 
     @property
@@ -107,75 +111,75 @@ class MemberHealth(msgspec.Struct, frozen=True, kw_only=True):
 
     @property
     def votes(self) -> bool:
-        """Whether the member currently takes part in quorums."""
+        """Whether the member currently counts toward the quorum."""
         return self.answers and not self.is_learner and self.state is not MemberState.RECOVERING
 
     @property
     def counts(self) -> bool:
-        """Whether the member could immediately sustain the quorum if another member failed."""
+        """Whether the member is ready to help maintain the quorum if another member fails right now."""
         return self.state is MemberState.OK and not self.is_learner
 
 
 class Step(msgspec.Struct, frozen=True):
-    """One thing to do."""
+    """A recommended action."""
 
     text: str
-    #: A command for a POSIX shell; empty if there is nothing to type.
+    #: A POSIX shell command, or an empty string if the step has no command.
     command: str = ""
 
 
 class Finding(msgspec.Struct, frozen=True):
-    """One thing that is wrong or worth knowing."""
+    """A problem or noteworthy condition in the cluster."""
 
     #: A machine-readable code, such as ``member-missing``.
     code: str
     severity: Severity
     text: str
-    #: The remedies, in the order in which to try them.
+    #: Suggested remedies, in the order in which they should be tried.
     steps: tuple[Step, ...] = ()
     #: Ids of the affected members.
     members: tuple[str, ...] = ()
 
 
 class Standby(msgspec.Struct, frozen=True):
-    """A cluster that follows another one, its source."""
+    """The status of a standby, which is a cluster that replicates a source cluster."""
 
-    #: ``open``, or during a cutover ``held`` or ``abandoned``.
+    #: The cutover phase: normally ``open``, but ``held`` or ``abandoned`` during a cutover.
     phase: str
-    #: Whether a replicator is running without obstacles.
+    #: Whether at least one replicator is running without problems.
     is_following: bool
-    #: The longest time that a change at the source may have waited to be replicated.
+    #: An upper bound on how long a change on the source has been waiting to be replicated.
     lag_seconds: float
-    #: Whether at least one replicator runs, and none gets an answer from the source.
+    #: Whether replicators are running but none of them is getting a response from the source.
     is_source_lost: bool = False
 
 
 class Replicator(msgspec.Struct, frozen=True):
-    """The result of one replicator's probe of the other cluster's URLs."""
+    """The result of a replicator's attempt to reach the other cluster."""
 
     #: The member's name.
     member: str
-    #: Id of the cluster that answers; empty if none does.
+    #: The id of the cluster that responded, or an empty string if there was no response.
     reaches: str = ""
-    #: Why no cluster answers: ``standby-source-unreachable`` or ``standby-denied``.
+    #: The reason why the probe failed: ``standby-source-unreachable`` or ``standby-denied``.
     obstacle: str = ""
 
 
 class Verdict(msgspec.Struct, frozen=True, kw_only=True):
-    """A cluster, as one member sees it."""
+    """One member's assessment of the cluster's health."""
 
     status: Status
     writes: Writes
-    #: The conclusion, in two or three sentences.
+    #: A summary of the verdict in two or three sentences.
     summary: str
-    #: Writes continue if this many more voting members fail, whichever they are.
+    #: The number of additional voting members that can fail without stopping writes, regardless of which ones fail.
     failures_tolerated: int = 0
     voters: int = 0
     quorum: int = 0
     cluster_id: str = ""
     #: The history id, or empty if there is none yet. It distinguishes a cluster from a restored copy with the same id.
     history: str = ""
-    #: Id of the member that made the assessment; empty if none answered.
+    #: The id of the member that made the assessment, or an empty string if no member responded.
     seen_by: str = ""
     #: Id of the leader; empty if none is known.
     leader: str = ""
@@ -184,30 +188,31 @@ class Verdict(msgspec.Struct, frozen=True, kw_only=True):
     members: tuple[MemberHealth, ...] = ()
     #: The findings, most severe first.
     findings: tuple[Finding, ...] = ()
-    #: When all members were last compared and found equal, in RFC 3339 format and UTC; empty if unknown.
+    #: The time at which all members were last verified to be consistent (RFC 3339, UTC), or an empty string if unknown.
     compared_at: str = ""
-    #: The standby's state; None for a primary. A standby refuses writes even when it is healthy.
+    #: The standby status, or None for a primary. A standby rejects writes even when it is healthy.
     standby: Standby | None = None
-    #: The replicators beside the members of a standby or a primary, unless the other cluster is an etcd.
+    #: The replicators running alongside the members of a standby or primary. Empty if the other cluster runs etcd.
     replicators: tuple[Replicator, ...] = ()
 
 
-#: Built at import. msgspec crashes if threads decode a type for the first time together, as ``status`` would.
+#: The decoder is created at import time because msgspec crashes if multiple threads decode a type for the first time
+#: concurrently, as they would in ``status``.
 _DECODER: Final = msgspec.json.Decoder(Verdict)
 
 
 def from_json(text: str) -> Verdict:
-    """Return the verdict that a member has sent.
+    """Decode a verdict received from a member.
 
     Raises:
-        BadFrame: the JSON is not a verdict.
+        BadFrame: the JSON is not a valid verdict.
     """
     try:
         return _DECODER.decode(text)
     except msgspec.DecodeError as error:
-        raise BadFrame(f"the member's verdict cannot be read: {error}") from None
+        raise BadFrame(f"cannot decode the member's verdict: {error}") from None
 
 
 def quorum_of(voters: int) -> int:
-    """Return how many of this many voting members a write needs."""
+    """Return the quorum size for the given number of voting members."""
     return voters // 2 + 1

@@ -20,7 +20,7 @@ from zetcd.messages.request_text import printable
 
 
 def assess(view: ClusterView, now: float) -> Verdict:
-    """Return the verdict for one member's view of the cluster; ``now`` is in seconds since 1970."""
+    """Return the verdict for one member's view of the cluster. ``now`` is the Unix time in seconds."""
     roster = roster_of(view)
     if not roster.voters:
         return unknown(without_members(view.own))
@@ -65,19 +65,22 @@ def assess(view: ClusterView, now: float) -> Verdict:
 
 
 def unknown(reason: str, findings: Sequence[Finding] = ()) -> Verdict:
-    """Return the verdict when no member could assess the cluster; ``reason`` is a sentence."""
+    """Return the verdict to use when no member could assess the cluster. ``reason`` must be a full sentence."""
     return Verdict(
         status=Status.UNKNOWN,
         writes=Writes.UNKNOWN,
-        summary=f"Not known whether writes work. {reason}",
+        summary=f"Cannot determine whether writes are working. {reason}",
         findings=tuple(findings),
     )
 
 
 def most_informed(verdicts: Sequence[Verdict]) -> Verdict:
-    """Return the newest leader's verdict, unless one of its followers refuses writes; then return that follower's.
+    """Return the best-informed verdict.
 
-    Without a leader, return the verdict of the member that reaches the most others.
+    This is the verdict of the most recent leader. However, if one of its followers is rejecting writes, that follower's
+    verdict is returned instead.
+
+    If there is no leader, return the verdict of the member that can reach the most peers.
     """
     best = _best(verdicts)
     clusters = sorted({each.cluster_id for each in verdicts if each.cluster_id})
@@ -88,19 +91,21 @@ def most_informed(verdicts: Sequence[Verdict]) -> Verdict:
             for one in clusters
         }
         step = Step(
-            "List the members of only one cluster in --endpoints. Keep the data of all members."
+            "Make sure that all --endpoints belong to the same cluster. Do not delete any member's data."
         )
-        return unknown("More than one cluster answered.", (_split("clusters", sides, step),))
+        return unknown(
+            "The responses came from more than one cluster.", (_split("clusters", sides, step),)
+        )
     if len(histories) > 1:
         sides = {
             f"History {one}": [each for each in verdicts if each.history == one]
             for one in histories
         }
         step = Step(
-            'Keep the data of all members. See "Two histories" in `zetcd manual troubleshooting`.'
+            'Do not delete data on any member. See "Two histories" in `zetcd manual troubleshooting`.'
         )
         foreign = [each for each in best.findings if each.code == "foreign-history"]
-        reason = f"More than one history answered. The table shows history {best.history}."
+        reason = f"The members that responded have different histories. The table shows history {best.history}."
         both = unknown(reason, (_split("histories", sides, step), *foreign))
         return replace(both, members=best.members)
     return best
@@ -112,7 +117,7 @@ def _best(verdicts: Sequence[Verdict]) -> Verdict:
         key=lambda each: (
             each.writes in (Writes.WORK, Writes.REFUSED),
             each.term if each.leader else 0,
-            # A client that uses these endpoints may connect to the refusing member.
+            # A client that uses these endpoints may connect to the member that is rejecting writes.
             each.writes is Writes.REFUSED and each.status is Status.UNAVAILABLE,
             bool(each.leader) and each.leader == each.seen_by,
             sum(member.answers for member in each.members),
@@ -121,7 +126,7 @@ def _best(verdicts: Sequence[Verdict]) -> Verdict:
 
 
 def _split(what: str, sides: Mapping[str, Sequence[Verdict]], last: Step) -> Finding:
-    """Return a finding that lists each side of a split, with the members that answered and their conclusion."""
+    """Return a finding that lists the responding members and their verdict for each side of a split."""
     lines = []
     for name, verdicts in sides.items():
         observers = {
@@ -131,7 +136,7 @@ def _split(what: str, sides: Mapping[str, Sequence[Verdict]], last: Step) -> Fin
             if member.id == each.seen_by
         }
         lines.append(Step(f"{name} ({', '.join(sorted(observers))}): {_best(verdicts).summary}"))
-    text = f"The members that were asked belong to different {what}."
+    text = f"The queried members belong to different {what}."
     return Finding("different-clusters", Severity.CRITICAL, text, (*lines, last))
 
 
@@ -140,7 +145,8 @@ def _writes(roster: Roster) -> Writes:
     if roster.leader is None:
         return Writes.STOPPED
     if not roster.has_quorum:
-        # A leader that has not reported may reach members that the assessing member cannot.
+        # Without the leader's report the result is unknown, because the leader may be able to reach members that this
+        # member cannot.
         return Writes.UNKNOWN if lead is None else Writes.STOPPED
     if roster.is_stalled or not roster.serves_clients:
         return Writes.STOPPED
@@ -158,27 +164,27 @@ def _working(roster: Roster, status: Status, tolerated: int) -> str:
             voters, f"All {voters} voting members are ok."
         )
     if status is Status.AT_RISK:
-        return f"One more failure can stop writes. {state} Writes still work."
+        return f"One more failure could stop writes. {state} Writes are still working."
     if tolerated:
         more = " more" if counting < voters else ""
         spare = f"{tolerated}{more} can fail without stopping writes."
     elif voters > 1:
-        spare = "Writes stop if one of them fails."
+        spare = "Writes will stop if one of them fails."
     else:
         spare = "Writes stop if the only voting member fails."
     if status is Status.WARNING:
-        head = "Writes work, with a problem."
+        head = "Writes are working, but there is a problem."
     else:
         head = "Healthy." if tolerated else "Healthy, without a spare."
     return " ".join(filter(None, (head, state, spare)))
 
 
 def _standing_by(roster: Roster, status: Status, tolerated: int, standby: Standby) -> str:
-    heads = {Status.HEALTHY: "Healthy standby.", Status.WARNING: "A standby, with a problem."}
+    heads = {Status.HEALTHY: "Healthy standby.", Status.WARNING: "This standby has a problem."}
     counting = sum(each.counts for each in roster.voters)
     return (
-        f"{heads.get(status, 'A standby that one more failure can stop.')} {standby_sentence(standby)} "
-        f"Voting members that are ok: {counting} of {len(roster.voters)}; {tolerated} can fail."
+        f"{heads.get(status, 'A standby that one more failure can stop.')} {standby_sentence(standby)} Voting "
+        f"members: {counting} of {len(roster.voters)} ok. Failures tolerated: {tolerated}."
     )
 
 
@@ -186,10 +192,10 @@ def _refused(roster: Roster) -> str:
     name = printable(roster.own.name)
     if roster.alarms:
         alarms = " and ".join(sorted({each.alarm.name for each in roster.alarms}))
-        return f"Writes are refused because of an alarm: {alarms}."
+        return f"Writes are being rejected because of an active alarm: {alarms}."
     if roster.waits_for_keys:
-        return f"Writes through {name} are refused: they could not be encrypted."
-    return f"Writes through {name} fail: {reason_of(failures_of(roster, roster.own)[0])}."
+        return f"Writes through {name} are being rejected because they cannot be encrypted."
+    return f"Writes through {name} are failing: {reason_of(failures_of(roster, roster.own)[0])}."
 
 
 def _failing(roster: Roster, writes: Writes) -> str:
@@ -197,9 +203,9 @@ def _failing(roster: Roster, writes: Writes) -> str:
     if writes is Writes.REFUSED:
         return _refused(roster)
     if has_no_store(roster):
-        return f"Writes through {name} are stopped. It reaches no member with an intact store."
+        return f"Writes through {name} are stopped. It cannot reach any member that has an intact store."
     answering = sum(each.answers for each in roster.voters)
-    reach = f"reaches {answering} of {counted(voters, 'voting member', 'voting members')}"
+    reach = f"can reach {answering} of {counted(voters, 'voting member', 'voting members')}"
     if roster.voting_count < answering:
         reach += f", of which {roster.voting_count} can vote"
     needed = f"{counted(roster.quorum, 'is', 'are')} needed"
@@ -208,7 +214,7 @@ def _failing(roster: Roster, writes: Writes) -> str:
         return f"Writes through {name} are stopped. It {reach}; {why}."
     leader = label(roster.leader)
     if writes is Writes.UNKNOWN:
-        return f"Not known whether writes work. {name} follows {leader}, but {reach}; {needed}."
+        return f"Cannot determine whether writes are working. {name} is following {leader}, but {reach}; {needed}."
     if roster.has_quorum:
         return _stopped_with_quorum(roster, leader)
     # The members that this leader cannot reach may have elected another leader.
@@ -217,7 +223,7 @@ def _failing(roster: Roster, writes: Writes) -> str:
 
 def _stopped_with_quorum(roster: Roster, leader: str) -> str:
     if is_leader_busy(roster):
-        return f"Writes wait. The leader {leader} is executing a large request."
+        return f"Writes are blocked while the leader {leader} executes a large request."
     if roster.is_stalled:
         return f"Writes are stopped. The leader {leader} cannot commit them."
-    return "Writes are stopped. No voting member serves clients until it has caught up or repaired its files."
+    return "Writes are stopped. No voting member can serve clients until it has caught up or repaired its files."

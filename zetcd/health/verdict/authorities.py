@@ -1,6 +1,6 @@
-"""Detects a member certificate that is no longer signed by the authority that its clients or peers trust.
+"""Detects when a member's certificate is no longer signed by the authority that its clients or peers trust.
 
-A planned change of authority passes through a ``trusted-ca-file`` that lists both the old and the new one.
+During a planned CA rotation, the ``trusted-ca-file`` temporarily lists both the old and the new authority.
 """
 
 from __future__ import annotations
@@ -14,7 +14,8 @@ from zetcd.health.words import label
 from zetcd.messages.request_text import printable
 from zetcd.messages.state import Chain
 
-#: The file in the data directory that lists the certificates which have chained to their ``trusted-ca-file``.
+#: The file in the data directory that records which certificates have previously been verified against their
+#: ``trusted-ca-file``.
 AUTHORITIES_NAME: Final = "authorities.json"
 
 
@@ -27,21 +28,23 @@ def is_continued(before: Chain, now: Chain) -> bool:
 
 
 def authority_findings(roster: Roster) -> Iterator[Finding]:
-    """Yield a warning for each member that uses a certificate of an unexpected authority."""
+    """Yield a warning for each member whose certificate was issued by an unexpected authority."""
     for member in roster.members:
         report = roster.reports.get(member.id)
         if report is None or not report.condition.changed_authorities:
             continue
         name, uses = label(member), printable(", ".join(report.condition.changed_authorities))
         text = (
-            f"A certificate of {name} ({uses}) no longer chains to its previous authority. Clients and "
-            "members that trust only that authority cannot connect."
+            f"A certificate on {name} ({uses}) no longer chains to its previous certificate authority. Clients "
+            "and members that trust only that authority cannot connect."
         )
         steps = (
-            Step("Put the previous files back, or renew the certificate with that authority."),
             Step(
-                f"If the change is intended, remove {AUTHORITIES_NAME} from the data directory "
-                f"of {name} if it exists, and restart the member."
+                "Restore the previous files, or have the previous authority issue a new certificate."
+            ),
+            Step(
+                f"If the change is intentional, remove {AUTHORITIES_NAME} (if present) from the data directory "
+                f"on {name}, and restart the member."
             ),
         )
         yield Finding("certificate-authority-changed", Severity.WARNING, text, steps, (member.id,))

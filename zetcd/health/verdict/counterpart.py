@@ -22,7 +22,7 @@ def _counterparts(roster: Roster) -> Iterator[tuple[str, Counterpart]]:
 
 
 def replicators_of(roster: Roster) -> tuple[Replicator, ...]:
-    """Return what each member knows of the other cluster."""
+    """Return each member's view of the other cluster."""
     return tuple(
         Replicator(
             name, f"{found.cluster_id:x}" if found.cluster_id else "", printable(found.obstacle)
@@ -32,28 +32,34 @@ def replicators_of(roster: Roster) -> tuple[Replicator, ...]:
 
 
 def conflict_findings(roster: Roster) -> Iterator[Finding]:
-    """Yield findings if both clusters accept writes, one has replaced the other, or a refusal prevents the check."""
+    """Yield findings about conflicts between the two clusters.
+
+    A finding is produced if both clusters accept writes, if one has replaced the other, or if the check cannot run
+    because access is denied.
+    """
     others = {found.conflict: found.cluster_id for _, found in _counterparts(roster)}
     is_standby = roster.own.condition.standby is not None
     if Conflict.TWO_PRIMARIES in others and not is_standby:
         text = (
-            f"This cluster and cluster {others[Conflict.TWO_PRIMARIES]:x} both take writes, "
-            "although one should be the standby of the other."
+            f"This cluster and cluster {others[Conflict.TWO_PRIMARIES]:x} are both accepting writes, but one of "
+            "them should be a standby for the other."
         )
         steps = (
             Step(
-                "Decide which cluster is the primary, and remove the other from the load balancer now."
+                "Decide which cluster is the primary, and remove the other one from the load balancer immediately."
             ),
-            Step("The other may have been promoted for a rehearsal, or started on empty disks."),
-            Step(f"Save a snapshot of it, {_SEED}"),
+            Step(
+                "The other cluster may have been promoted during a drill, or started with empty disks."
+            ),
+            Step(f"Save a snapshot of that cluster, {_SEED}"),
         )
         yield Finding("two-primaries", Severity.CRITICAL, text, steps)
     elif Conflict.REPLACED in others:
         other = f"cluster {others[Conflict.REPLACED]:x}"
         old, new = ("this cluster", other) if is_standby else (other, "this cluster")
         text = (
-            f"{new.capitalize()} was promoted in place of {old}, which takes no writes and cannot follow it. "
-            "The old cluster may have writes that the new one lacks."
+            f"{new.capitalize()} was promoted to replace {old}. The old cluster does not accept writes and "
+            "cannot replicate from the new one. It may contain writes that are missing from the new cluster."
         )
         yield Finding(
             "primary-replaced",
@@ -69,8 +75,11 @@ def _refusals(replicators: tuple[Replicator, ...]) -> Iterator[Finding]:
     is_refused = any(each.obstacle == Obstacle.DENIED for each in replicators)
     if is_refused and not any(each.reaches for each in replicators):
         text = (
-            "The other cluster refuses the replicators of this primary, "
-            "so they cannot see whether it takes writes too."
+            "The other cluster is denying access to this primary's replicators, so they cannot check whether it "
+            "is also accepting writes."
         )
-        step = "Give the replicators a user with the role root, or stop them if they are no longer needed."
+        step = (
+            "Configure the replicators with a user that has the root role, or stop them if they are no longer "
+            "needed."
+        )
         yield Finding(Obstacle.DENIED.value, Severity.WARNING, text, (Step(step),))

@@ -11,21 +11,21 @@ from zetcd.health.verdict.roster import Roster
 from zetcd.health.words import label, listed
 from zetcd.messages.request_text import printable
 
-#: Codes of the findings.
+#: Codes for the downgrade findings.
 READY: Final = "downgrade-ready"
 WAITING: Final = "downgrade-waiting"
 _TARGET: Final = first_release_with(LOG_VERSION_PREVIOUS)
 
 
 def downgrade_findings(roster: Roster) -> Iterator[Finding]:
-    """Yield one finding if the reporting member knows of a downgrade."""
+    """Yield a finding if the reporting member is aware of a downgrade in progress."""
     own = roster.own.downgrade
     if own is None:
         return
     steps = (_way_to_stay(roster),)
     waits = {each.id: why for each in roster.members if (why := _wait(each, roster, own.index))}
     if waits:
-        text = f"The downgrade to {_TARGET} is not ready: {'; '.join(waits.values())}."
+        text = f"The cluster is not ready to downgrade to {_TARGET}: {'; '.join(waits.values())}."
         yield Finding(WAITING, Severity.NOTE, text, steps, tuple(waits))
     else:
         text = f"All members and their archives are ready for the downgrade to {_TARGET}."
@@ -33,25 +33,25 @@ def downgrade_findings(roster: Roster) -> Iterator[Finding]:
 
 
 def _way_to_stay(roster: Roster) -> Step:
-    """Return the step for staying on this release. A downgrade cannot be cancelled once a member has rolled back."""
+    """Return the step for staying on this release. A downgrade cannot be canceled once a member has rolled back."""
     back = [
         each
         for each in roster.members
         if each.version and minor_of(each.version) == minor_of(_TARGET)
     ]
     if back:
-        return Step(f"To stay with this release, upgrade {listed(back)} again.")
-    return Step("To stay with this release:", "zetcdctl downgrade cancel")
+        return Step(f"To stay on this release, upgrade {listed(back)} again.")
+    return Step("To stay on this release, cancel the downgrade:", "zetcdctl downgrade cancel")
 
 
 def _wait(member: MemberHealth, roster: Roster, index: int) -> str:
-    """Return why a member is not ready for the downgrade at ``index``; empty if it is ready."""
+    """Return the reason why a member is not ready for the downgrade at ``index``, or an empty string if it is."""
     report = roster.reports.get(member.id)
     if report is None:
-        return f"{label(member)} does not answer"
+        return f"{label(member)} is not responding"
     if minor_of(report.version) == minor_of(_TARGET):
         return ""
     if report.downgrade is None or report.downgrade.index != index:
-        return f"{label(member)} has not begun"
+        return f"{label(member)} has not started preparing"
     waits_for = printable(report.downgrade.waits_for)
-    return f"{label(member)} waits for {waits_for}" if waits_for else ""
+    return f"{label(member)} is waiting for {waits_for}" if waits_for else ""

@@ -1,4 +1,4 @@
-"""Findings from what the members have observed: writes that fail, and a backup that does not keep up."""
+"""Findings about the write failures and backup problems that members have observed."""
 
 from __future__ import annotations
 
@@ -14,7 +14,7 @@ from zetcd.health.words import label, listed, timestamp
 from zetcd.messages.health import ArchiveCondition, MemberReport, WriteFailure
 from zetcd.messages.request_text import printable
 
-#: The keys under which `zetcd status` shows why the clients of a gateway cannot write.
+#: The keys that `zetcd status` uses to report why a gateway's clients cannot write.
 CAUSE_FACT: Final = "writes_fail"
 DETAIL_FACT: Final = "writes_fail_detail"
 BACKUP_DISPUTED: Final = "backup-disputed"
@@ -22,7 +22,7 @@ _END: Final = "zetcd backup end CONFIG_FILE"
 
 
 class Cause(StrEnum):
-    """Why a gateway's clients cannot write. The value is the finding's code."""
+    """A reason why a gateway's clients cannot write. The value is used as the finding code."""
 
     AUDIT = "audit-blocked"
     QUOTA = "quota-reached"
@@ -32,7 +32,7 @@ class Cause(StrEnum):
 
 
 def failures_of(roster: Roster, report: MemberReport) -> list[WriteFailure]:
-    """Return a failure for each cause that a member has observed, unless the state of the cluster explains it."""
+    """Return a member's write failures, one per cause, omitting those that the cluster's state already explains."""
     by_cause = {each.cause: each for each in reversed(report.condition.write_failures)}
     if roster.alarms:
         by_cause.pop(Cause.QUOTA, None)
@@ -42,19 +42,22 @@ def failures_of(roster: Roster, report: MemberReport) -> list[WriteFailure]:
 
 
 def reason_of(failure: WriteFailure) -> str:
-    """Return why writes fail, as a part of a sentence."""
+    """Return a clause that explains why writes are failing."""
     gateway, detail = printable(failure.gateway), printable(failure.detail)
     reasons: dict[str, str] = {
-        Cause.AUDIT: "its audit log is required, and cannot be written",
+        Cause.AUDIT: "its audit log is required but cannot be written",
         Cause.QUOTA: f"its store is full ({detail})",
-        Cause.LISTENER: f"{gateway} takes no new clients ({detail})",
-        Cause.HELD: "a cutover has not finished, and clients are waiting for it",
+        Cause.LISTENER: f"{gateway} is not accepting new clients ({detail})",
+        Cause.HELD: "clients are blocked by an unfinished cutover",
     }
-    return reasons.get(failure.cause, f'{gateway} answers them with "{detail}"')
+    return reasons.get(failure.cause, f'{gateway} is returning the error "{detail}"')
 
 
 def failure_findings(roster: Roster) -> Iterator[Finding]:
-    """Yield the causes of failed writes. They are critical on the assessing member, and warnings on other members."""
+    """Yield a finding for each cause of write failures.
+
+    Failures on the assessing member are critical, while those on other members are warnings.
+    """
     for member in roster.members:
         report = roster.reports.get(member.id)
         if report is None:
@@ -63,7 +66,7 @@ def failure_findings(roster: Roster) -> Iterator[Finding]:
         for failure in failures_of(roster, report):
             code = failure.cause if failure.cause in tuple(Cause) else Cause.UNKNOWN
             severity = Severity.CRITICAL if report is roster.own else Severity.WARNING
-            text = f"Writes through {label(member)} fail: {reason_of(failure)}."
+            text = f"Writes through {label(member)} are failing: {reason_of(failure)}."
             steps = _steps(code, label(member), is_slow=is_slow)
             yield Finding(str(code), severity, text, steps, (member.id,))
 
@@ -71,9 +74,10 @@ def failure_findings(roster: Roster) -> Iterator[Finding]:
 def _steps(code: str, name: str, *, is_slow: bool) -> tuple[Step, ...]:
     if code == Cause.AUDIT:
         return (
-            Step(f"The log of {name} says why:", READ_LOG),
+            Step(f"Check the log on {name} for the cause:", READ_LOG),
             Step(
-                "Repair the disk or directory of [audit] file. Writes then resume without a restart."
+                "Repair the disk or directory that contains the [audit] file. Writes will then resume without a "
+                "restart."
             ),
         )
     if code == Cause.QUOTA:
@@ -81,7 +85,7 @@ def _steps(code: str, name: str, *, is_slow: bool) -> tuple[Step, ...]:
     if code == Cause.LISTENER:
         return (
             Step(
-                f"On the machine of {name}, see its processes and their connections:",
+                f"On the machine running {name}, check the member's processes and their connections:",
                 "zetcd status",
             ),
             Step('Then see "Writes fail at one member" in `zetcd manual troubleshooting`.'),
@@ -90,22 +94,21 @@ def _steps(code: str, name: str, *, is_slow: bool) -> tuple[Step, ...]:
         return (
             Step('If one cluster is lost, see "After a disaster" in `zetcd manual standby`.'),
             Step(
-                "The standby's replicators release the waiting clients once they are running and can reach "
-                "both clusters."
+                "Clients will be unblocked once the standby's replicators are running and can reach both clusters."
             ),
         )
     if is_slow:
         return (Step(f"Use the other members until {name} has caught up."),)
     return (
-        Step(f"The cause is not known. Read the log of {name}:", READ_LOG),
-        Step("If writes work through the other members, restart this one."),
+        Step(f"The cause is unknown. Check the log on {name}:", READ_LOG),
+        Step("If writes through the other members succeed, restart this member."),
     )
 
 
 def backup_findings(roster: Roster) -> Iterator[Finding]:
-    """Report a failed backup proof, and dead or lagging archivers.
+    """Yield findings about failed backup proofs and about archivers that have stopped or fallen behind.
 
-    An archiver's problem is only a note if another archiver keeps up.
+    A problem with one archiver is downgraded to a note if another archiver is up to date.
     """
     archives = {
         member: archive
@@ -115,7 +118,7 @@ def backup_findings(roster: Roster) -> Iterator[Finding]:
     }
     yield from _dispute(archives)
     if not roster.has_quorum or roster.is_stalled:
-        # Uncommitted entries also count as waiting for the archive.
+        # Archive lag is misleading while the cluster cannot commit, because it includes uncommitted entries.
         return
     if not archives:
         yield from _lost_archiver(roster)
@@ -124,25 +127,31 @@ def backup_findings(roster: Roster) -> Iterator[Finding]:
         if archive.behind_seconds or archive.silent_seconds or archive.error:
             yield _backup(member, archive, current)
     if failed := [member for member, archive in archives.items() if archive.has_failed_proof]:
-        text = f"The archive of {listed(failed)} has failed its last proof, so a restore may fail."
+        text = (
+            f"The latest proof (trial restore) of the archive failed on {listed(failed)}, so a real restore may "
+            "also fail."
+        )
         step = Step('Save a snapshot. Then see "Prove it" in `zetcd manual backups`.')
         ids = tuple(each.id for each in failed)
         yield Finding("backup-proof-failed", Severity.WARNING, text, (step,), ids)
 
 
 def _dispute(archives: dict[MemberHealth, ArchiveCondition]) -> Iterator[Finding]:
-    # Ignore stopped archivers, which may still report a dispute that has been resolved.
+    # Ignore stopped archivers, because they may still be reporting a conflict that has since been resolved.
     running = [each for each in archives.values() if not each.silent_seconds]
     line = next((e.disputed_line for e in running or archives.values() if e.disputed_line), "")
     if not line:
         return
-    text = "Another copy of this cluster has used its archive. A restore must be told which copy is meant."
+    text = (
+        "Another copy of this cluster has used the same archive. You must specify which copy to use before you "
+        "can restore."
+    )
     steps = (
         Step(
-            'Stop the archivers of the wrong copy. See "Copies of a cluster" in `zetcd manual backups`.'
+            'Stop the archivers on the unwanted copy. See "Copies of a cluster" in `zetcd manual backups`.'
         ),
         Step(
-            "If this cluster is the right one:",
+            "If this cluster is the correct copy, run:",
             f"zetcd backup choose ARCHIVE {shlex.quote(printable(line))}",
         ),
     )
@@ -155,11 +164,11 @@ def _lost_archiver(roster: Roster) -> Iterator[Finding]:
     if not longest.unarchived_seconds:
         return
     record = longest.archive_record
-    text = "Backups have stopped: this cluster was archived, but no running member has an archiver."
+    text = "Backups have stopped. This cluster was previously being archived, but no running member has an archiver."
     if record.index:
         text += f" The archive reached entry {record.index} at {timestamp(record.time)}."
     steps = (
-        Step('Start zetcd backup run beside a member. See "Archive" in `zetcd manual backups`.'),
+        Step('Start zetcd backup run alongside a member. See "Archive" in `zetcd manual backups`.'),
         Step(
             "If you no longer want to archive the cluster, run this on any member's machine:", _END
         ),
@@ -171,20 +180,23 @@ def _backup(
     member: MemberHealth, archive: ArchiveCondition, current: list[MemberHealth]
 ) -> Finding:
     name = label(member)
-    steps = [Step("The log of zetcd backup run on that machine says why.")]
+    steps = [Step("Check the log of zetcd backup run on that machine for the cause.")]
     if archive.silent_seconds:
         code = "backup-stopped"
-        text = f"The archiver of {name} has not run for {archive.silent_seconds:,} s."
-        steps.append(Step("Start it again."))
+        text = f"The archiver on {name} has been inactive for {archive.silent_seconds:,} s."
+        steps.append(Step("Restart the archiver."))
     elif archive.behind_seconds:
         code = "backup-behind"
-        text = f"The archiver of {name} is behind: changes have waited for {archive.behind_seconds:,} s."
+        text = (
+            f"The archiver on {name} has fallen behind. Changes have been waiting to be archived for "
+            f"{archive.behind_seconds:,} s."
+        )
     else:
-        code, text = "backup-fails", f"The archiver of {name} has exited."
+        code, text = "backup-fails", f"The archiver on {name} has exited."
     if archive.error:
         text += f" Its last error was: {printable(archive.error)}."
     steps.append(Step(f"If you no longer want to archive {name}, run this on its machine:", _END))
     if current:
-        text += f" The archiver of {label(current[0])} is up to date."
+        text += f" The archiver on {label(current[0])} is up to date."
     severity = Severity.NOTE if current else Severity.WARNING
     return Finding(code, severity, text, tuple(steps), (member.id,))

@@ -1,4 +1,4 @@
-"""Finds a cluster's problems and suggests remedies. Each rule is a function of the roster."""
+"""Detects problems in a cluster and suggests remedies. Each rule is a function that inspects the `Roster`."""
 
 from __future__ import annotations
 
@@ -25,7 +25,7 @@ from zetcd.messages.health import MemberReport
 from zetcd.messages.request_text import printable
 
 SLOW_FSYNC_MS: Final = 100
-#: This many elections within 15 minutes produce a finding, as in deploy/alerts.yml.
+#: The number of elections within 15 minutes that triggers a finding. This matches deploy/alerts.yml.
 _MANY_ELECTIONS: Final = 4
 _MANY_RESTARTS: Final = 3
 _CERTIFICATE_NOTE_SECONDS: Final = 30 * 86_400
@@ -38,7 +38,7 @@ _OLD_DISK: Final = '"An old disk" in `zetcd manual troubleshooting`'
 
 
 def findings_of(roster: Roster, now: float) -> tuple[Finding, ...]:
-    """Return every finding, the most severe first; ``now`` is in seconds since 1970."""
+    """Return all findings, most severe first. ``now`` is the Unix time in seconds."""
     found = [
         *_histories(roster),
         *conflict_findings(roster),
@@ -73,23 +73,24 @@ def _ids(members: Sequence[MemberHealth]) -> tuple[str, ...]:
 
 
 def _histories(roster: Roster) -> Iterator[Finding]:
-    """Report both histories without choosing one, because the assessing member may be the wrong one."""
+    """Report conflicting cluster histories without choosing one, because this member may have the wrong one."""
     names = {each.id: label(each) for each in roster.members}
     by_history: dict[str, list[str]] = {}
     for number, history in sorted(foreign_of(roster.reports.values()).items()):
         by_history.setdefault(history, []).append(f"{number:x}")
-    own = f"{roster.own.history:016x}" if roster.own.history else "one without an id"
+    own = f"{roster.own.history:016x}" if roster.own.history else "a history with no id"
     severity = Severity.WARNING if roster.has_quorum else Severity.CRITICAL
     steps = (
-        Step("Decide which history is the right one; the logs say how each began:", _READ_LOG),
-        Step("Stop the members of the other history, and keep their data directories."),
+        Step("Decide which history is correct. The logs show how each one began:", _READ_LOG),
+        Step("Stop the members that have the wrong history, but keep their data directories."),
         Step('Then see "Two histories" in `zetcd manual troubleshooting`.'),
     )
     for history, ids in by_history.items():
         who = " and ".join(names.get(each, each) for each in ids)
         text = (
-            f"{who} {'runs' if len(ids) == 1 else 'run'} with another history, {printable(history)}; "
-            f"{printable(roster.own.name)} has {own}. Clients may read different data there."
+            f"{who} {'runs' if len(ids) == 1 else 'run'} with a different cluster history, {printable(history)}, "
+            f"whereas {printable(roster.own.name)} has {own}. Clients may read different data depending on which "
+            "member they use."
         )
         yield Finding("foreign-history", severity, text, steps, tuple(ids))
 
@@ -99,12 +100,13 @@ def _contradictions(roster: Roster) -> Iterator[Finding]:
         report = roster.reports.get(member.id)
         if report is not None and report.contradiction:
             name = label(member)
-            text = f"{name} serves no data: {printable(report.contradiction)}."
+            text = f"{name} is not serving data: {printable(report.contradiction)}."
             steps = (
                 Step(
-                    f"Keep the data directory of {name}: it may have the only copy of some writes."
+                    f"Do not delete the data directory on {name}, because it may contain the only copy of some "
+                    "writes."
                 ),
-                Step(f"Stop {name} and save its keys:", _EXPORT),
+                Step(f"Stop {name} and export its keys:", _EXPORT),
                 Step(f"Then start {name} with an empty data directory, or see {_OLD_DISK}."),
             )
             yield Finding("member-contradicts", Severity.CRITICAL, text, steps, (member.id,))
@@ -113,25 +115,29 @@ def _contradictions(roster: Roster) -> Iterator[Finding]:
 def _leadership(roster: Roster) -> Iterator[Finding]:
     lead = roster.leader_report
     if roster.own.contradiction:
-        # This member follows no leader, even if the cluster has one.
+        # A member with a conflicting log does not follow a leader, even if the cluster has one.
         return
     if roster.leader is None and (elsewhere := _leader_elsewhere(roster)):
-        step = Step("If this persists, check the network between the two members on the peer port.")
+        step = Step(
+            "If this persists, check that the two members can reach each other on the peer port."
+        )
         text = f"{printable(roster.own.name)} cannot reach the leader {label(elsewhere)}."
         yield Finding("leader-unreachable", Severity.CRITICAL, text, (step,), (elsewhere.id,))
     elif roster.voting_count < roster.quorum:
         yield _no_quorum(roster)
     elif roster.leader is None:
-        step = Step("If no leader is elected within seconds, read each member's log:", _READ_LOG)
+        step = Step(
+            "If no leader is elected within a few seconds, check each member's log:", _READ_LOG
+        )
         yield Finding("no-leader", Severity.CRITICAL, "No leader has been elected yet.", (step,))
     elif lead is not None and lead.stalled_seconds >= STALLED_SECONDS:
-        step = Step("Check the members' disks, and read their logs:", _READ_LOG)
-        text = f"Too few members have acknowledged a write for {lead.stalled_seconds} s."
+        step = Step("Check each member's disk and log:", _READ_LOG)
+        text = f"No write has been acknowledged by a quorum for {lead.stalled_seconds} s."
         yield Finding("commits-stalled", Severity.CRITICAL, text, (step,))
 
 
 def _leader_elsewhere(roster: Roster) -> MemberHealth | None:
-    """Return a leader that this member cannot reach, but that another member follows in a current term."""
+    """Return a leader that this member cannot reach but that a peer is following in the same or a later term."""
     followed = [
         f"{report.leader:x}"
         for report in roster.reports.values()
@@ -147,20 +153,26 @@ def _no_quorum(roster: Roster) -> Finding:
     holders = [each for each in roster.voters if each.votes or is_repairing(each, roster)]
     texts, steps = [], []
     if absent:
-        texts.append(f"No answer from {listed(absent)}.")
-        steps.append(Step("Start each member that is down, on its machine:", _START))
+        texts.append(f"No response from {listed(absent)}.")
+        steps.append(Step("Start each stopped member on its own machine:", _START))
         steps.append(
-            Step("If they are running, check the network between the members on the peer port.")
+            Step(
+                "If the members are already running, check that they can reach each other on the peer port."
+            )
         )
     if recovering:
         texts.append(
             f"These members cannot vote yet, because their logs are new or outdated: {listed(recovering)}."
         )
-        steps.append(Step("Each of these members logs what it is waiting for:", _READ_LOG))
+        steps.append(
+            Step("Check the logs of these members to see what they are waiting for:", _READ_LOG)
+        )
     if foreign:
-        texts.append(f"Of another history: {listed(foreign)}.")
+        texts.append(f"These members have a different cluster history: {listed(foreign)}.")
     if holders:
-        steps.append(Step(f"Keep the data of {listed(holders)}: it may be the only copy."))
+        steps.append(
+            Step(f"Do not delete the data on {listed(holders)}, because it may be the only copy.")
+        )
     if not foreign and (holders or survivors_of(roster.members)):
         steps.append(survivor_step(roster.members))
     ids = _ids([*absent, *recovering, *foreign])
@@ -171,18 +183,21 @@ def _alarms(roster: Roster) -> Iterator[Finding]:
     corrupt = [f"{each.member_id:x}" for each in roster.alarms if each.alarm is AlarmType.CORRUPT]
     if corrupt:
         named = [each for each in roster.members if each.id in corrupt]
-        text = f"The alarm CORRUPT is on{f' for {listed(named)}' if named else ''}."
+        text = f"The CORRUPT alarm is active{f' for {listed(named)}' if named else ''}."
         step = Step(
-            'Follow "Members that differ" in `zetcd manual troubleshooting` before you disarm it.'
+            'Follow "Members that differ" in `zetcd manual troubleshooting` before you disarm the alarm.'
         )
         yield Finding("alarm-corrupt", Severity.CRITICAL, text, (step,), _ids(named))
 
 
-# --- single members -------------------------------------------------------------------------------
+# --- individual members ---------------------------------------------------------------------------
 
 
 def _of_member(member: MemberHealth, roster: Roster) -> Iterator[Finding]:
-    """Yield the reasons why a member is unhealthy. Without a quorum, `_no_quorum` has already reported the voters."""
+    """Yield findings that explain why a member is unhealthy.
+
+    If there is no quorum, `_no_quorum` has already reported the problems with voters.
+    """
     if roster.voting_count < roster.quorum and not (member.is_learner or member.votes):
         return
     if member.state is MemberState.FOREIGN:
@@ -198,31 +213,35 @@ def _of_member(member: MemberHealth, roster: Roster) -> Iterator[Finding]:
 def _absent(member: MemberHealth, roster: Roster) -> Finding:
     name, typed = label(member), argument(member, roster.members)
     if member.id in roster.reports and roster.leader_report is not None:
-        text = f"The leader does not hear from {name}."
+        text = f"The leader is not receiving messages from {name}."
         step = Step(
-            f"If {name} is running, check the network between it and the leader on the peer port."
+            f"If {name} is running, check the connectivity between it and the leader on the peer port."
         )
         return Finding("member-missing", Severity.WARNING, text, (step,), (member.id,))
     is_unstarted = member.state is MemberState.UNSTARTED
-    steps = [Step("Start it, on its machine:", _START)]
+    steps = [Step("Start the member on its machine:", _START)]
     if not is_unstarted:
-        steps.append(Step("If it stops again, or is already running, its log says why:", _READ_LOG))
+        steps.append(
+            Step("If it stops again or is already running, check its log for the cause:", _READ_LOG)
+        )
     if roster.has_quorum and (is_unstarted or member.is_learner):
         steps.append(
             Step("If you do not plan to start it, remove it:", f"zetcdctl member remove {typed}")
         )
     elif roster.has_quorum and not refusal_to_replace(member, roster.members):
-        steps.append(Step("If it is lost for good:", f"zetcdctl member replace {typed}"))
+        steps.append(
+            Step("If it is permanently lost, replace it:", f"zetcdctl member replace {typed}")
+        )
     who = f"The learner {name}" if member.is_learner else name
-    code, text = "member-missing", f"{who} does not answer."
+    code, text = "member-missing", f"{who} is not responding."
     if is_unstarted:
         who = "learner" if member.is_learner else "member"
-        code, text = "member-unstarted", f"The {who} {name} was added and has not started yet."
+        code, text = "member-unstarted", f"The {who} {name} has been added but has not started yet."
     return Finding(code, Severity.WARNING, text, tuple(steps), (member.id,))
 
 
 def _learner(member: MemberHealth, roster: Roster) -> Finding:
-    text = f"{label(member)} is a learner: it has no vote."
+    text = f"{label(member)} is a learner and cannot vote."
     if not roster.has_quorum or not all(each.counts for each in roster.voters):
         return Finding("learner", Severity.NOTE, text, (), (member.id,))
     when = (
@@ -239,27 +258,27 @@ def _learner(member: MemberHealth, roster: Roster) -> Finding:
 def _not_counting(member: MemberHealth, report: MemberReport | None) -> Finding:
     name = label(member)
     texts = {
-        MemberState.RECOVERING: f"{name} has a new or outdated log: it has no vote until a leader admits it.",
+        MemberState.RECOVERING: f"{name} has a new or outdated log and cannot vote until a leader admits it.",
         MemberState.BEHIND: f"{name} is {counted(member.lag or 0, 'entry', 'entries')} behind.",
         MemberState.SLOW: f"{name} cannot keep up with writing or applying the log.",
     }
     if obstacle_of(report, Need.READING) is not None:
         texts[MemberState.BEHIND] = (
-            f"{name} is replaying its log, and serves no data until that is done."
+            f"{name} is replaying its log and will not serve data until it has finished."
         )
     steps = (
-        Step("Wait, and do not stop another member in the meantime."),
-        Step(f"If this persists, read the log of {name}:", _READ_LOG),
+        Step("Wait for the member to catch up, and do not stop any other member in the meantime."),
+        Step(f"If this persists, check the log on {name}:", _READ_LOG),
     )
     code = f"member-{member.state}"
     return Finding(code, Severity.WARNING, texts[member.state], steps, (member.id,))
 
 
-# --- what members report about their nodes ----------------------------------------------------------
+# --- node conditions reported by the members --------------------------------------------------------
 
 
 def is_leader_busy(roster: Roster) -> bool:
-    """Return whether the leader has been executing one entry long enough that writes time out."""
+    """Return whether a single entry has kept the leader busy long enough for writes to time out."""
     lead = roster.leader_report
     return lead is not None and lead.condition.long_entry_seconds >= STALLED_SECONDS
 
@@ -273,9 +292,10 @@ def _long_entries(roster: Roster) -> Iterator[Finding]:
     }
     if busy:
         times = ", ".join(f"{label(each)} {seconds} s" for each, seconds in busy.items())
-        text = f"Writes and linearizable reads wait for one large request: {times} so far."
+        text = f"Writes and linearizable reads are blocked by a single large request. Elapsed time: {times}."
         step = Step(
-            "Wait, and do not restart any member: it would execute the request again from the start."
+            "Wait for the request to finish. Do not restart any member, because it would have to execute the "
+            "request again from the beginning."
         )
         severity = Severity.CRITICAL if is_leader_busy(roster) else Severity.WARNING
         yield Finding("long-entry", severity, text, (step,), _ids(list(busy)))
@@ -285,13 +305,15 @@ def _encryption(roster: Roster) -> Iterator[Finding]:
     count = max(each.condition.members_without_key for each in roster.reports.values())
     if count:
         lacking = counted(count, "member is", "members are")
-        text = f"The log cannot be encrypted: {lacking} not known to have the key."
+        text = f"The log cannot be encrypted because {lacking} not known to have the key."
         steps = (
             Step(
-                "To list these members, look for encryption_waits_for at a member that has the key:",
+                "To identify these members, run this on a member that has the key and look for encryption_waits_for:",
                 "zetcd status",
             ),
-            Step("Give each of them the encryption-key-file, and restart them one at a time."),
+            Step(
+                "Configure encryption-key-file on each of these members, and restart them one at a time."
+            ),
         )
         severity = Severity.CRITICAL if roster.waits_for_keys else Severity.NOTE
         yield Finding("encryption-waits", severity, text, steps)
@@ -309,10 +331,10 @@ def _disks(roster: Roster) -> Iterator[Finding]:
     times = ", ".join(f"{label(each)} {milliseconds} ms" for each, milliseconds in slow.items())
     steps = (Step('See "A slow disk" in `zetcd manual troubleshooting`.'),)
     if roster.voting_count - len(slow) < roster.quorum:
-        text = f"Every write waits for a slow disk. An fdatasync takes: {times}."
+        text = f"All writes are being delayed by a slow disk. Time per fdatasync: {times}."
         yield Finding("writes-slow", Severity.WARNING, text, steps, _ids(list(slow)))
     else:
-        text = f"Some disks are slow, but writes do not depend on them now. An fdatasync takes: {times}."
+        text = f"Some disks are slow, but they are not currently delaying writes. Time per fdatasync: {times}."
         yield Finding("disk-slow", Severity.NOTE, text, steps, _ids(list(slow)))
 
 
@@ -326,8 +348,8 @@ def _stores_on_disk(roster: Roster) -> Iterator[Finding]:
     if budgets:
         sizes = ", ".join(f"{label(each)} {budget >> 20} MiB" for each, budget in budgets.items())
         text = (
-            "A store that did not fit in memory is on the disk, so a slow disk delays that member's calls. "
-            f"Memory budget: {sizes}."
+            "A member's store did not fit in memory and is on disk instead, so a slow disk will delay calls to "
+            f"that member. Memory budget: {sizes}."
         )
         steps = (Step('See "The budget" in `zetcd manual store-in-memory`.'),)
         yield Finding("store-on-disk", Severity.NOTE, text, steps, _ids(list(budgets)))
@@ -338,16 +360,18 @@ def _restarts(roster: Roster) -> Iterator[Finding]:
         report = roster.reports.get(member.id)
         for actor, count in report.condition.restarts if report else ():
             if count >= _MANY_RESTARTS:
-                who = f"The process {printable(actor)} of {label(member)}"
-                text = f"{who} restarted {count} times in 15 minutes."
-                step = Step(f"The log of {label(member)} says why:", _READ_LOG)
+                who = f"The {printable(actor)} process on {label(member)}"
+                text = f"{who} has restarted {count} times in the last 15 minutes."
+                step = Step(f"Check the log on {label(member)} for the cause:", _READ_LOG)
                 yield Finding("restarts", Severity.WARNING, text, (step,), (member.id,))
     elections = max(each.elections for each in roster.reports.values())
     if elections >= _MANY_ELECTIONS:
-        # This is only a note, because a rolling restart causes as many elections and must not wait for the finding
-        # to clear.
-        step = Step("Unless members were restarted, check their CPU and the network between them.")
-        text = f"A leader was elected {elections} times in 15 minutes."
+        # Frequent elections are reported only as a note, because a rolling restart causes just as many and must not be
+        # held up until the finding clears.
+        step = Step(
+            "If this was not caused by restarts, check the members' CPU load and the network between them."
+        )
+        text = f"There have been {elections} leader elections in the last 15 minutes."
         yield Finding("elections", Severity.NOTE, text, (step,))
 
 
@@ -362,21 +386,24 @@ def _certificates(roster: Roster, now: float) -> Iterator[Finding]:
             continue
         code, verb = ("expiring", "expires") if left > 0 else ("expired", "expired")
         text = (
-            f"A certificate of {label(member)} ({printable(use)}) {verb} at {timestamp(expires)}."
+            f"A certificate on {label(member)} ({printable(use)}) {verb} at {timestamp(expires)}."
         )
         severity = Severity.WARNING if left < _CERTIFICATE_WARNING_SECONDS else Severity.NOTE
-        step = Step("Renew it as `zetcd manual security` describes.")
+        step = Step("Renew the certificate as described in `zetcd manual security`.")
         yield Finding(f"certificate-{code}", severity, text, (step,), (member.id,))
 
 
 def _versions(roster: Roster) -> Iterator[Finding]:
     silent = [each for each in roster.members if each.answers and each.id not in roster.reports]
     if silent:
-        text = f"No health report from {listed(silent)}. Versions before 0.3.0 send none."
+        text = (
+            f"No health report has been received from {listed(silent)}. Versions before 0.3.0 do not send health "
+            "reports."
+        )
         if roster.leader in silent:
-            text += " Without the leader's report, it is not known whether a member is behind."
+            text += " Lagging members cannot be detected without the leader's report."
         yield Finding("no-report", Severity.NOTE, text, (), _ids(silent))
     versions = sorted({each.version for each in roster.members if each.answers and each.version})
     if len(versions) > 1:
-        text = f"The members run different versions: {printable(', '.join(versions))}."
+        text = f"The members are running different versions: {printable(', '.join(versions))}."
         yield Finding("mixed-versions", Severity.NOTE, text)

@@ -1,4 +1,4 @@
-"""Findings about a clock that is off, and about members that are too far apart for their election timeout."""
+"""Findings about clock skew, and about round-trip times that are too long for the election timeout."""
 
 from __future__ import annotations
 
@@ -10,12 +10,12 @@ from zetcd.health.verdict import Finding, Severity, Step
 from zetcd.health.verdict.roster import Roster
 from zetcd.health.words import label
 
-#: The clock difference at which etcd logs a warning.
+#: The amount of clock skew at which etcd logs a warning.
 CLOCK_NOTE_MS: Final = 1_000
-#: A clock difference of this size affects new certificates and the timestamps of backups.
+#: The amount of clock skew that starts to affect newly issued certificates and backup timestamps.
 _CLOCK_WARNING_MS: Final = 60_000
-#: The recommended number of round trips per election timeout; an election needs two. Fewer than `_TRIPS_NOTE` produce a
-#: note, and fewer than `_TRIPS_WARNING` a warning.
+#: The recommended election timeout, as a multiple of the round-trip time. An election takes two round trips. A ratio
+#: below `_TRIPS_NOTE` produces a note, and a ratio below `_TRIPS_WARNING` produces a warning.
 _TRIPS_ADVISED: Final = 10
 _TRIPS_NOTE: Final = 5
 _TRIPS_WARNING: Final = 3
@@ -23,13 +23,13 @@ _ELECTION_MS_MAX: Final = 50_000
 
 
 def network_findings(roster: Roster) -> Iterator[Finding]:
-    """Yield findings from the clock offsets and round trips that the members have measured."""
+    """Yield findings based on the clock offsets and round-trip times that the members have measured."""
     yield from _clocks(roster)
     yield from _round_trips(roster)
 
 
 def _clocks(roster: Roster) -> Iterator[Finding]:
-    """Compare each clock with the median, so that a member also notices when its own clock is wrong."""
+    """Compare each member's clock with the median, so that a member can also detect that its own clock is wrong."""
     ahead = {f"{each.id:x}": each.clock_ahead_ms for each in roster.own.distances}
     ahead[f"{roster.own.id:x}"] = 0
     members = [each for each in roster.members if each.id in ahead]
@@ -40,10 +40,10 @@ def _clocks(roster: Roster) -> Iterator[Finding]:
         if abs(difference) < CLOCK_NOTE_MS:
             continue
         text = (
-            f"The clock of {label(member)} is {abs(difference) / 1000:,.0f} s "
-            f"{'ahead of' if difference > 0 else 'behind'} that of {label(middle)}."
+            f"The clock on {label(member)} is {abs(difference) / 1000:,.0f} s "
+            f"{'ahead of' if difference > 0 else 'behind'} the clock on {label(middle)}."
         )
-        step = Step("Check on both machines that the clock is synchronized:", "timedatectl")
+        step = Step("Check that the clock is synchronized on both machines:", "timedatectl")
         severity = Severity.WARNING if abs(difference) >= _CLOCK_WARNING_MS else Severity.NOTE
         yield Finding("clock-off", severity, text, (step,), (member.id,))
 

@@ -1,4 +1,4 @@
-"""Findings about members whose repair of damaged files is running, finished or abandoned."""
+"""Findings about ongoing, completed and abandoned repairs of damaged files."""
 
 from __future__ import annotations
 
@@ -16,7 +16,7 @@ from zetcd.messages.request_text import printable
 REPAIRING: Final = "member-repairing"
 _RUNBOOK: Final = '"Damaged data" in `zetcd manual troubleshooting`'
 _SHARED_DAMAGE: Final = '"Damage in every member" in `zetcd manual troubleshooting`'
-#: Leaders of these versions send no snapshot to a member whose log is intact.
+#: Leaders running these versions do not send a snapshot to a member whose log is intact.
 _WITHOUT_REFILL: Final = ("0.1.0", "0.2.0", "0.3.0")
 
 
@@ -27,27 +27,30 @@ def is_repairing(member: MemberHealth, roster: Roster) -> bool:
 
 
 def has_no_store(roster: Roster) -> bool:
-    """Return whether a voter waits for a snapshot, and no reachable voter could send one."""
+    """Return whether a voter is waiting for a snapshot that no reachable voter can provide."""
     reports = [roster.reports.get(each.id) for each in roster.voters if each.answers]
     others = [each for each in reports if not (each and each.condition.repair.wants_snapshot)]
     return len(others) < len(reports) and all(each and each.is_recovering for each in others)
 
 
 def without_members(own: MemberReport) -> str:
-    """Explain why a member has no member list, which is kept in its store."""
+    """Explain why a member has not been able to load the member list from its store."""
     name, part = printable(own.name), printable(own.condition.repair.part)
     if not part:
-        return f"{name} is starting, and knows no members yet."
+        return f"{name} is starting and does not have the member list yet."
     if part == Part.LOG:
         return (
-            f"{name} cannot use its damaged log, and keeps it until a leader can replace it. "
-            f"Start the members that are down. If no member serves, follow {_RUNBOOK}."
+            f"{name} cannot use its damaged log and will keep it until a leader can provide a replacement. Start "
+            f"any members that are down. If no member is serving clients, follow {_RUNBOOK}."
         )
-    return f"{name} is repairing its damaged {part}, and knows no members. If no member serves, follow {_RUNBOOK}."
+    return (
+        f"{name} is repairing its damaged {part} and does not have the member list. If no member is serving "
+        f"clients, follow {_RUNBOOK}."
+    )
 
 
 def repair_findings(roster: Roster) -> Iterator[Finding]:
-    """Yield a finding for each member that has found damage lately."""
+    """Yield a finding for each member that has recently detected damage."""
     for member in roster.members:
         report = roster.reports.get(member.id)
         if report is None:
@@ -61,31 +64,39 @@ def repair_findings(roster: Roster) -> Iterator[Finding]:
 
 def _repairing(member: MemberHealth, report: MemberReport, roster: Roster) -> Finding:
     name, repair = label(member), report.condition.repair
-    text = f"{name} is repairing its damaged {printable(repair.part)}, and serves no requests until that is done."
+    text = (
+        f"{name} is repairing its damaged {printable(repair.part)} and will not serve requests until it has "
+        "finished."
+    )
     if not _has_source(report, roster):
         runbook = _SHARED_DAMAGE if has_no_store(roster) else _RUNBOOK
         steps = (
-            Step("If members are down, start them: one may have intact files."),
-            Step(f"Keep all data directories. If no member is left, follow {runbook}."),
+            Step("Start any members that are down, because one of them may have intact files."),
+            Step(
+                f"Keep all data directories. If there are no other members to start, follow {runbook}."
+            ),
         )
-        text += " It needs another member's data, but there is no leader that has it."
+        text += " The repair requires data from another member, but there is no leader that can provide it."
         return Finding(REPAIRING, Severity.CRITICAL, text, steps, (member.id,))
     if repair.wants_snapshot and roster.leader and roster.leader.version in _WITHOUT_REFILL:
-        text += f" It needs a snapshot, but a leader of version {roster.leader.version} does not send one."
+        text += (
+            f" The repair requires a snapshot, but the leader is running version {roster.leader.version} and "
+            "will not send one."
+        )
         step = Step(
-            'Keep it running. See "Damage during an upgrade" in `zetcd manual troubleshooting`.'
+            'Leave the member running. See "Damage during an upgrade" in `zetcd manual troubleshooting`.'
         )
         return Finding(REPAIRING, Severity.WARNING, text, (step,), (member.id,))
     if repair.wants_snapshot:
         text += " It is fetching a snapshot from the leader."
     elif report.is_recovering:
         behind = f", {counted(member.lag, 'entry', 'entries')} behind" if member.lag else ""
-        text += f" It is fetching the leader's log{behind}, and has no vote until it has caught up."
+        text += f" It is fetching the leader's log{behind}, and cannot vote until it has caught up."
     elif report.serves_from:
         text += f" It has applied {min(report.applied, report.serves_from)} of {report.serves_from} entries."
     steps = (
-        Step("Wait, and do not stop another member in the meantime."),
-        Step(f"The log of {name} says what was damaged:", READ_LOG),
+        Step("Wait for the repair to finish, and do not stop any other member in the meantime."),
+        Step(f"Check the log on {name} to see what was damaged:", READ_LOG),
     )
     return Finding(REPAIRING, Severity.WARNING, text, steps, (member.id,))
 
@@ -101,21 +112,19 @@ def _repaired(member: MemberHealth, report: MemberReport) -> Finding:
     name, repair = label(member), report.condition.repair
     parts = printable(", ".join(sorted(set(repair.repaired))))
     times = counted(len(repair.repaired), "time", "times")
-    text = f"{name} has repaired damage {times} in the last day: {parts}."
+    text = f"{name} has repaired damaged files {times} in the last 24 hours: {parts}."
     if repair.is_at_limit:
-        text += " If it finds damage again, it gives up and stops."
-    step = Step(
-        f"Check the disk and the memory of {name}. Its log says what was damaged:", READ_LOG
-    )
+        text += " If it detects any further damage, it will give up and shut down."
+    step = Step(f"Check the disk and memory on {name}. Its log shows what was damaged:", READ_LOG)
     severity = Severity.WARNING if repair.is_at_limit else Severity.NOTE
     return Finding("member-repaired", severity, text, (step,), (member.id,))
 
 
 def _gave_up(member: MemberHealth, roster: Roster) -> Finding:
     name = label(member)
-    text = f"{name} has probably given up after repeated damage: its disk or its memory is bad."
-    steps = [Step("Check its log to see whether it gave up:", READ_LOG)]
+    text = f"{name} has probably shut down after repeated damage, which indicates a faulty disk or faulty memory."
+    steps = [Step("Check its log to see whether it gave up on repairs:", READ_LOG)]
     if roster.has_quorum:
         command = f"zetcdctl member replace {argument(member, roster.members)}"
-        steps.append(Step("If so, move it to another machine:", command))
+        steps.append(Step("If it did, move the member to another machine:", command))
     return Finding("member-gave-up", Severity.WARNING, text, tuple(steps), (member.id,))

@@ -1,4 +1,4 @@
-"""Determines each member's state from the leader's report, or from the members' own reports if it is missing."""
+"""Determines each member's state from the leader's report, falling back to the members' own reports."""
 
 from __future__ import annotations
 
@@ -11,12 +11,12 @@ from zetcd.health.words import timestamp
 from zetcd.messages.cluster import AlarmMember
 from zetcd.messages.health import ClusterView, Follower, MemberReport
 
-#: A leader counts as stalled if it has pending entries but has committed none for this long.
+#: A leader is considered stalled if it has pending entries but has not committed any for this long.
 STALLED_SECONDS: Final = 5
 
 
 class Roster(NamedTuple):
-    """The members of a cluster, as one of them knows them."""
+    """The cluster's members and their health, from one member's point of view."""
 
     #: The members, sorted by name.
     members: tuple[MemberHealth, ...]
@@ -27,7 +27,7 @@ class Roster(NamedTuple):
     leader: MemberHealth | None
     #: The leader's report; None if there is no leader, or it has not reported since its election.
     leader_report: MemberReport | None
-    #: Ids of the members that last reported that they will not repair any further damage.
+    #: The ids of the members whose latest report indicated that they will not attempt any further repairs.
     at_damage_limit: tuple[str, ...] = ()
 
     @property
@@ -37,17 +37,17 @@ class Roster(NamedTuple):
 
     @property
     def quorum(self) -> int:
-        """How many voters a write needs."""
+        """The number of voters required to commit a write."""
         return quorum_of(len(self.voters))
 
     @property
     def voting_count(self) -> int:
-        """The number of members that currently count towards a quorum."""
+        """The number of members that currently count toward the quorum."""
         return sum(each.votes for each in self.members)
 
     @property
     def has_quorum(self) -> bool:
-        """Whether there is a leader, and enough members vote."""
+        """Whether there is a leader and enough members are able to vote."""
         return self.leader is not None and self.voting_count >= self.quorum
 
     @property
@@ -58,14 +58,14 @@ class Roster(NamedTuple):
 
     @property
     def is_stalled(self) -> bool:
-        """Whether writes time out because the leader has stopped committing or is busy with a single entry."""
+        """Whether writes are timing out because the leader has stopped committing or is busy with a single entry."""
         lead = self.leader_report
         waited = max(lead.stalled_seconds, lead.condition.long_entry_seconds) if lead else 0
         return waited >= STALLED_SECONDS
 
     @property
     def alarms(self) -> tuple[AlarmMember, ...]:
-        """The active alarms. The leader's list takes precedence if it has applied more entries."""
+        """The active alarms. The leader's list is used if the leader has applied more entries than this member."""
         report = self.leader_report
         if report is None or report.applied <= self.own.applied:
             report = self.own
@@ -73,7 +73,7 @@ class Roster(NamedTuple):
 
     @property
     def waits_for_keys(self) -> bool:
-        """Whether the assessing member refuses writes until the others have the encryption key."""
+        """Whether the assessing member is rejecting writes until the other members have the encryption key."""
         condition = self.own.condition
         return condition.requires_encryption and condition.members_without_key > 0
 
@@ -86,7 +86,7 @@ def roster_of(view: ClusterView) -> Roster:
     lead = reports.get(leader)
     if lead is not None and (lead.leader, lead.term) != (leader, own.term):
         lead = None
-    # Prefer the leader's report, because a lagging member may not know of the latest membership change.
+    # Prefer the leader's report, because a lagging member may not have seen the latest membership change.
     seen = _by_reports(view, reports) if lead is None else _by_leader(lead)
     members = [
         _member(each, view, reports.get(each.id), leader, has_lag=lead is not None) for each in seen
@@ -103,12 +103,12 @@ def roster_of(view: ClusterView) -> Roster:
 
 
 def foreign_of(reports: Iterable[MemberReport]) -> dict[int, str]:
-    """Return the members that are reported to have a different cluster history, mapped to that history."""
+    """Return a mapping from member to history for the members reported to have a different cluster history."""
     return {member: history for report in reports for member, history in report.foreign}
 
 
 def obstacle_of(report: MemberReport | None, need: Need) -> Obstacle | None:
-    """Return why a member may not serve, according to its report; None if it may serve or has not reported."""
+    """Return the obstacle indicated by a member's report, or None if there is no obstacle or no report."""
     return None if report is None else ServingState.of_report(report).obstacle(need)
 
 

@@ -1,4 +1,4 @@
-"""The part of the verdict that is about a standby: whether it follows its source, and how far behind it is."""
+"""Assesses whether a standby is replicating from its source and how far behind it is."""
 
 from __future__ import annotations
 
@@ -12,12 +12,13 @@ from zetcd.health.words import listed
 from zetcd.messages.health import ReplicatorReport
 from zetcd.messages.request_text import printable
 
-#: A standby is reported as behind at this lag, as in deploy/alerts.yml. A replicator failover takes only 2 s.
+#: The lag at which a standby is reported as behind. This matches deploy/alerts.yml. For comparison, a replicator
+#: failover takes only 2 s.
 BEHIND_SECONDS: Final = 10
 
 
 class Obstacle(StrEnum):
-    """Why a replicator is not following its source. The value is the finding's code."""
+    """A reason why a replicator is not following its source. The value is used as the finding code."""
 
     ABSENT = "standby-no-replicator"
     UNREACHABLE = "standby-source-unreachable"
@@ -30,46 +31,55 @@ class Obstacle(StrEnum):
 
 
 _SEED: Final = (
-    "Seed the standby again. If the members pass clients to an etcd (pass-to), stopping them cuts those "
-    'clients off: first give etcd its port back, one machine at a time, as in "Abandon or start again" '
-    "of `zetcd manual migrate`. Otherwise stop the standby's members but not its replicators, take a new "
-    "snapshot of the source, and restore it into empty data directories with zetcdutl snapshot restore "
-    "--standby."
+    "Seed the standby again. If its members forward clients to etcd (pass-to), stopping them will disconnect "
+    "those clients, so first move etcd back to its original port, one machine at a time, as described in "
+    '"Abandon or start again" in `zetcd manual migrate`. Otherwise, stop the standby\'s members but leave its '
+    "replicators running, take a new snapshot of the source, and restore it into empty data directories with "
+    "zetcdutl snapshot restore --standby."
 )
-_LOG: Final = "The log of zetcd standby run says more."
-#: The cause, and the next step.
+_LOG: Final = "See the log of zetcd standby run for details."
+#: Maps each obstacle to a description of its cause and the recommended next step.
 EXPLANATIONS: Final[dict[str, tuple[str, str]]] = {
-    Obstacle.ABSENT: ("no replicator runs", "Start zetcd standby run beside every member."),
+    Obstacle.ABSENT: (
+        "no replicator is running",
+        "Start zetcd standby run alongside every member.",
+    ),
     Obstacle.UNREACHABLE: (
-        "the source does not answer",
-        "Check the source, the network, and the URLs and certificates that the replicator is given.",
+        "the source is not responding",
+        "Check the source, the network, and the URLs and certificates that the replicator is configured with.",
     ),
     Obstacle.DENIED: (
-        "the source refuses the replicator",
-        "Give the replicator --user and --password, or --cert and --key, of a user with the role root at the source.",
+        "the source is denying access to the replicator",
+        (
+            "Run the replicator as a user that has the root role on the source, using either --user and --password "
+            "or --cert and --key."
+        ),
     ),
     Obstacle.WRONG_SOURCE: (
         "the standby was not seeded from this source",
-        f"Correct --from or pass-to. If that is correct, the snapshot came from another cluster. {_SEED}",
+        f"Check --from or pass-to. If the value is correct, the snapshot came from a different cluster. {_SEED}",
     ),
     Obstacle.COMPACTED: (
         "the source has compacted revisions that the standby needs",
-        f"The source may also have been restored. {_SEED}",
+        f"This can also happen if the source has been restored. {_SEED}",
     ),
     Obstacle.DIVERGED: (
-        "the source's history differs from the standby's, as it does after a restore",
-        f"Keep a snapshot of the standby if it has writes that the source lost. {_SEED}",
+        "the source's history has diverged from the standby's, for example because of a restore",
+        f"Save a snapshot of the standby if it contains writes that the source has lost. {_SEED}",
     ),
-    Obstacle.TOO_LARGE: ("a revision of the source is too large for one log entry", _SEED),
+    Obstacle.TOO_LARGE: (
+        "a revision on the source is too large to fit in a single log entry",
+        _SEED,
+    ),
     Obstacle.REFUSED: (
-        "the standby does not accept the source's changes",
-        "Resolve the other findings of zetcd status; replication then resumes.",
+        "the standby is rejecting changes from the source",
+        "Resolve the other problems reported by zetcd status, and replication will resume.",
     ),
 }
 
 
 def explained(obstacle: str, detail: str) -> tuple[str, str]:
-    """Return the cause, as a part of a sentence, and the next step."""
+    """Return a clause that describes an obstacle's cause, along with the recommended next step."""
     cause, step = EXPLANATIONS.get(obstacle, (f"the replicator reports {printable(obstacle)}", ""))
     return (f"{cause} ({printable(detail)})" if detail else cause), step
 
@@ -90,7 +100,8 @@ def standby_of(roster: Roster) -> Standby | None:
         return None
     reports = list(_replicators(roster).values()) or [own.replicator]
     working = [each for each in reports if not each.obstacle]
-    # A revision is safe once any member has applied it. If no replicator works, report the largest lag.
+    # A revision is safe once any member has applied it, so use the smallest lag. If no replicator is working, use the
+    # largest.
     lag_ms = min(e.lag_ms for e in working) if working else max(e.lag_ms for e in reports)
     running = [each for each in reports if each.obstacle != Obstacle.ABSENT]
     is_lost = bool(running) and all(each.is_source_lost for each in running)
@@ -100,12 +111,12 @@ def standby_of(roster: Roster) -> Standby | None:
 def standby_sentence(standby: Standby) -> str:
     """Describe the standby's role and lag in a sentence."""
     if not standby.is_following:
-        return "It does not follow its source."
+        return "It is not replicating from its source."
     return f"It is {standby.lag_seconds:,.1f} s behind its source."
 
 
 def standby_findings(roster: Roster) -> Iterator[Finding]:
-    """Yield the replicators' obstacles. They are only warnings while another replicator is following the source."""
+    """Yield findings about replication problems, downgraded to warnings if another replicator is still working."""
     standby = standby_of(roster)
     if standby is None:
         return
@@ -115,17 +126,20 @@ def standby_findings(roster: Roster) -> Iterator[Finding]:
         cause, step = explained(obstacle, reports[members[0]].detail)
         text = f"Beside {listed(members)}, {cause}."
         if standby.is_following:
-            severity, text = Severity.WARNING, f"{text} Another replicator follows."
+            severity, text = (
+                Severity.WARNING,
+                f"{text} Another replicator is still following the source.",
+            )
         else:
-            severity, text = Severity.CRITICAL, f"Following has stopped. {text}"
+            severity, text = Severity.CRITICAL, f"Replication has stopped. {text}"
         steps = tuple(
             Step(each) for each in (step, "" if obstacle == Obstacle.ABSENT else _LOG) if each
         )
         yield Finding(obstacle, severity, text, steps, tuple(each.id for each in members))
     if standby.is_following and standby.lag_seconds >= BEHIND_SECONDS:
         text = (
-            f"Changes of the source have waited for {standby.lag_seconds:,.0f} s. "
-            "They are lost if the source is lost now."
+            f"Changes on the source have been waiting to be replicated for {standby.lag_seconds:,.0f} s. Losing "
+            "the source now would mean losing these changes."
         )
-        advice = Step("If the lag does not fall, check the standby's CPU, disks and network.")
+        advice = Step("If the lag does not decrease, check the standby's CPU, disks and network.")
         yield Finding("standby-behind", Severity.WARNING, text, (advice,))

@@ -13,19 +13,20 @@ _LOST_QUORUM: Final = '"Lost quorum" in `zetcd manual troubleshooting`'
 
 
 def survivors_of(members: Sequence[MemberHealth]) -> list[MemberHealth]:
-    """Return the members that are known to hold data, the best survivor first."""
+    """Return the members that are known to have recoverable data, from best to worst."""
     return ranked({each: each.recoverable for each in members if each.recoverable is not None})
 
 
 def survivor_step(members: Sequence[MemberHealth]) -> Step:
-    """Return the last-resort recovery step. It names the best survivor if all reachable members have reported."""
-    text = (
-        f"Only if the quorum is lost for good, follow {_LOST_QUORUM}, before you stop any member."
-    )
+    """Return the last-resort recovery step, including the best survivor if all reachable members have reported."""
+    text = f"Only if quorum is permanently lost, follow {_LOST_QUORUM}. Do this before you stop any member."
     unknown = [e for e in members if e.recoverable is None and e.state is not MemberState.UNSTARTED]
     best = next(iter(survivors_of(members)), None)
     if best is not None and best.recoverable is not None and not any(e.answers for e in unknown):
-        text += f" The best survivor in reach is {label(best)}, with the entries up to {best.recoverable.index}."
+        text += (
+            f" The best reachable survivor is {label(best)}, which has entries up to index "
+            f"{best.recoverable.index}."
+        )
         if unknown:
-            text += f" {listed(unknown)} may have more."
+            text += f" {listed(unknown)} may have newer entries."
     return Step(text)

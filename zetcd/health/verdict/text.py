@@ -1,4 +1,4 @@
-"""Formats a verdict as text: the conclusion, a table of the members, then each finding with its steps."""
+"""Formats a health verdict as text: a summary, a member table, and the findings with their suggested steps."""
 
 from __future__ import annotations
 
@@ -14,12 +14,14 @@ _NOT_KNOWN: Final = "-"
 
 
 def verdict_text(verdict: Verdict) -> str:
-    """Return the lines that ``zetcd status`` and ``zetcdctl status`` print."""
+    """Format a verdict as the output of ``zetcd status`` and ``zetcdctl status``."""
     parts = [[verdict.summary]]
     if verdict.members:
         parts.append(table([_COLUMNS, *map(_row, verdict.members)]))
     if verdict.compared_at:
-        parts.append([f"The members were last found equal at {verdict.compared_at}."])
+        parts.append(
+            [f"The members' data was last verified to be identical at {verdict.compared_at}."]
+        )
     parts += [list(_finding_lines(each)) for each in verdict.findings]
     # Sanitize every line, because the verdict may have come over the network.
     return "\n\n".join("\n".join(map(printable, lines)) for lines in parts) + "\n"
@@ -50,7 +52,7 @@ def _store(member: MemberHealth) -> str:
 
 
 def table(rows: Sequence[Sequence[str]]) -> list[str]:
-    """Return rows as lines with aligned columns."""
+    """Format rows as lines of text with aligned columns."""
     widths = [max(map(len, cells)) for cells in zip(*rows, strict=True)]
     return ["  ".join(map(str.ljust, row, widths)).rstrip() for row in rows]
 

@@ -1,4 +1,4 @@
-"""Checks one stopped member: log, checkpoints, store, and whether they agree."""
+"""Checks that a stopped member's log, checkpoints and store are intact and consistent with each other."""
 
 from __future__ import annotations
 
@@ -52,13 +52,13 @@ from zetcd.runtime.files.durable import OSFileSystem
 from zetcd.runtime.lmdb import trust as lmdb_trust
 from zetcd.runtime.lmdb.backend import LmdbBackend
 
-#: Maximum number of history records that one transaction removes from a temporary copy.
+#: The maximum number of history records to remove per transaction when compacting a temporary copy of the store.
 _RECORDS_PER_STEP: Final = 10_000
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class CheckOptions:
-    """The options of an offline check."""
+    """Options for an offline check."""
 
     #: Whether to replay from the oldest checkpoint instead of the newest.
     prefers_oldest: bool = False
@@ -68,16 +68,16 @@ class CheckOptions:
 
 
 def check_member(paths: MemberPaths, options: CheckOptions | None = None) -> CheckReport:
-    """Check all files of a stopped member without changing them.
+    """Check all of a stopped member's files without modifying them.
 
     Raises:
-        DataDirMismatch: the member runs, or there is no log.
-        MissingEncryptionKey: something is encrypted with a key that is not there.
-        OSError: a directory or file cannot be read, or there is no room for temporary stores.
+        DataDirMismatch: the member is running or has no log.
+        MissingEncryptionKey: some of the data is encrypted with a key that is not available.
+        OSError: a directory or file cannot be read, or there is not enough disk space for the temporary stores.
     """
     options = options or CheckOptions()
     if not paths.wal_dir.is_dir():
-        raise DataDirMismatch(f"there is no log in {paths.wal_dir}")
+        raise DataDirMismatch(f"no write-ahead log found in {paths.wal_dir}")
     with ExitStack() as stack:
         stack.enter_context(held_still(paths))
         scratch = stack.enter_context(
@@ -88,14 +88,14 @@ def check_member(paths: MemberPaths, options: CheckOptions | None = None) -> Che
 
 @dataclass(slots=True)
 class _Check:
-    """One run of the check. Its exit stack closes everything that it opens."""
+    """The state of a single check run. All resources opened during the run are closed by its exit stack."""
 
     paths: MemberPaths
     options: CheckOptions
     scratch: Path
     stack: ExitStack
     parts: list[CheckedPart] = field(default_factory=list)
-    #: What scrubbing has found in the store.
+    #: The problems found by scrubbing the store.
     findings: list[Finding] = field(default_factory=list)
 
     def run(self) -> CheckReport:
@@ -113,7 +113,7 @@ class _Check:
             parts,
         )
 
-    # --- each by itself ------------------------------------------------------------------------
+    # --- individual checks ---------------------------------------------------------------------
 
     def _log(self) -> LogContent | None:
         try:
@@ -122,14 +122,14 @@ class _Check:
             self.parts.append(CheckedPart("log", CheckResult.CORRUPT, error.detail))
             return None
         if log is None:
-            self.parts.append(CheckedPart("log", CheckResult.SKIPPED, "there are no segments"))
+            self.parts.append(CheckedPart("log", CheckResult.SKIPPED, "no log segments found"))
             return None
         self.stack.callback(log.close)
         self.parts.append(log_part(log))
         return log
 
     def _checkpoints(self, log: LogContent | None) -> Checkpoints | None:
-        """Verify all checkpoints, even if the log is damaged, provided that it still identifies the cluster."""
+        """Verify all checkpoints. This works even with a damaged log, as long as the cluster id can be read."""
         directory, progress = self.paths.checkpoint_dir, self.options.progress
         if log is not None:
             checkpoints = Checkpoints(directory, log.cluster_id, progress)
@@ -142,15 +142,17 @@ class _Check:
         return None
 
     def _store(self) -> LmdbBackend | None:
-        """Open the store, if there is one that the member would trust at startup."""
+        """Open the store if it exists and the member would trust it at startup."""
         directory = self.paths.store_dir
         reason = ""
         if not (directory / "data.mdb").exists():
-            reason = "there is none; the next start rebuilds it from checkpoint and log"
+            reason = (
+                "no store found; it will be rebuilt from the checkpoint and log on the next startup"
+            )
         elif not lmdb_trust.is_trusted(directory, lmdb_trust.witness(directory)):
             reason = (
-                "not closed cleanly, and the machine, the disk or its mount has changed; "
-                "the next start discards it and rebuilds it from checkpoint and log"
+                "the store was not closed cleanly, and the machine, disk or mount has changed since then; it "
+                "will be discarded and rebuilt from the checkpoint and log on the next startup"
             )
         if reason:
             self.parts.append(CheckedPart("store", CheckResult.SKIPPED, reason))
@@ -163,7 +165,7 @@ class _Check:
         if scrubbed:
             self.parts.append(_findings_part("scrub", scrubbed))
         if any(each.is_final for each in scrubbed):
-            # Reading a part that the scrub has not verified could crash this process.
+            # Reading parts of the store that the scrub has not verified could crash this process.
             return None
         try:
             store = open_store(directory)
@@ -175,7 +177,7 @@ class _Check:
         self.stack.callback(store.close)
         return store
 
-    # --- together ------------------------------------------------------------------------------
+    # --- consistency checks --------------------------------------------------------------------
 
     def _replay(self, log: LogContent, checkpoints: Checkpoints, store: LmdbBackend | None) -> None:
         state = None if store is None else _state_of(store)
@@ -203,7 +205,7 @@ class _Check:
             DataDirMismatch,
             DamagedCiphertext,
         ) as error:
-            # This error would stop a running member. Here it is a result of the check.
+            # These errors are fatal in a running member, but here they are reported as check results.
             self.parts.append(
                 CheckedPart("replay", CheckResult.CORRUPT, f"the log cannot be replayed: {error}")
             )
@@ -219,7 +221,7 @@ class _Check:
         replay.advance(plan.end_index)
         state, name = replay.state, plan.base.name or "the empty store"
         with replay.backend.read() as transaction:
-            # Earlier releases copied the damage of a store into their checkpoints.
+            # Earlier releases could copy damaged data from the store into checkpoints.
             inherited = scrub_whole(transaction) if plan.base.name else []
         if inherited:
             self.parts.append(_findings_part("replay", inherited))
@@ -236,7 +238,10 @@ class _Check:
         self.parts.append(CheckedPart("replay", CheckResult.OK, summary, facts))
 
     def _finished(self, store: LmdbBackend) -> LmdbBackend:
-        """Return a store whose compaction is complete, because members remove old revisions at different speeds."""
+        """Return the store, or a fully compacted copy of it if a compaction is still in progress.
+
+        This is necessary because members remove old revisions at different rates.
+        """
         if not is_compacting(_state_of(store)):
             return store
         directory = self.scratch / "compacted"
@@ -252,7 +257,7 @@ class _Check:
         return copy
 
     def _compare(self, plan: Plan, replay: Replay, store: LmdbBackend) -> None:
-        """Compare the store with the replay, at the same index or up to the end of the log."""
+        """Compare the store with the replayed store, either at the same index or up to the end of the log."""
         state, revision = _state_of(store), replay.state.current_revision
         is_exact = plan.comparison is Comparison.EXACT
         if not is_exact:
@@ -290,18 +295,23 @@ def _compared(
 def _findings_part(name: str, findings: list[Finding]) -> CheckedPart:
     shown = tuple(map(str, findings[:DIFFERENCES_MAX]))
     facts: dict[str, int | str] = {"differences": len(findings)}
-    return CheckedPart(name, CheckResult.CORRUPT, "the tables contradict each other", facts, shown)
+    return CheckedPart(
+        name, CheckResult.CORRUPT, "the tables are inconsistent with each other", facts, shown
+    )
 
 
 def _counts_part(store: ReadTransaction, findings: list[Finding]) -> CheckedPart:
-    """Report the scrub's findings on key counts. A replay cannot verify them, as each member has its own blocks."""
+    """Report any incorrect key counts found by the scrub.
+
+    The counts cannot be verified by a replay because each member divides its keys into blocks differently.
+    """
     wrong = [each.text for each in findings if each.table is Table.COUNT]
     blocks = store.table(Table.COUNT).count()
     facts: dict[str, int | str] = {"keys": blocks, "differences": len(wrong)}
     name = f"table {Table.COUNT.name.lower()}"
     if not wrong:
         return CheckedPart(name, CheckResult.OK, f"{blocks} counts, all of them right", facts)
-    summary = f"{len(wrong)} of {blocks} counts are wrong"
+    summary = f"{len(wrong)} of {blocks} key counts are incorrect"
     return CheckedPart(name, CheckResult.CORRUPT, summary, facts, tuple(wrong[:DIFFERENCES_MAX]))
 
 
@@ -321,12 +331,14 @@ def _store_part(
     lag = commit - state.consistent_index
     where, result = "", CheckResult.OK
     if state.consistent_index < log.index.first_index - 1 and not has_base:
-        where = f", but the log begins at {log.index.first_index}, and no checkpoint has the entries in between"
+        where = f", but the log starts at index {log.index.first_index} and no checkpoint covers the missing entries"
         result = CheckResult.CORRUPT
     elif lag > 0:
-        where = f", {lag} committed entries behind the log; the next start applies them"
+        where = (
+            f", {lag} committed entries behind the log; they will be applied on the next startup"
+        )
     elif state.consistent_index > log.index.last_index:
-        where = ", ahead of the log on this disk; the other members have what is missing"
+        where = ", ahead of the local log; the other members have the missing entries"
     summary = f"at index {state.consistent_index}, revision {state.current_revision}{where}"
     facts: dict[str, int | str] = {
         "index": state.consistent_index,
@@ -341,22 +353,22 @@ def _store_part(
 def _incomparable(state: StoreState, revision: Revision) -> CheckedPart:
     if state.current_revision < revision:
         summary = (
-            f"the store is ahead of the log, but at revision {state.current_revision}, "
-            f"before the log's {revision}"
+            f"the store's index is ahead of the log, but its revision ({state.current_revision}) is lower than "
+            f"the log's revision ({revision})"
         )
         return CheckedPart("comparison", CheckResult.CORRUPT, summary)
     summary = (
-        f"the store is ahead of the log and compacted at {state.compact_revision}, "
-        f"beyond the log's revision {revision}"
+        f"the store is ahead of the log and has been compacted at revision {state.compact_revision}, which is "
+        f"later than the log's last revision ({revision})"
     )
     return CheckedPart("comparison", CheckResult.SKIPPED, summary)
 
 
 def _hash_part(store: Backend, replayed: Backend, revision: Revision) -> CheckedPart:
-    """Compare the HashKV values of the store and the replay."""
+    """Compare the HashKV values of the member's store and the replayed store."""
     state = _state_of(store)
     if not state.compact_revision <= revision <= state.current_revision:
-        summary = f"the store is at revision {state.current_revision}, the log says {revision}"
+        summary = f"the store is at revision {state.current_revision}, but replaying the log gives revision {revision}"
         return CheckedPart("hash", CheckResult.CORRUPT, summary)
     found, expected = hash_of(store, revision), hash_of(replayed, revision)
     facts: dict[str, int | str] = {
@@ -368,5 +380,7 @@ def _hash_part(store: Backend, replayed: Backend, revision: Revision) -> Checked
     if found[:3] == expected[:3]:
         summary = f"{found.hash:08x} at revision {revision}, as the log says"
         return CheckedPart("hash", CheckResult.OK, summary, facts)
-    summary = f"{found.hash:08x} at revision {revision}, the log says {expected.hash:08x}"
+    summary = (
+        f"{found.hash:08x} at revision {revision}, but replaying the log gives {expected.hash:08x}"
+    )
     return CheckedPart("hash", CheckResult.CORRUPT, summary, facts)

@@ -1,4 +1,4 @@
-"""Verifies a member's checkpoints, and restores one into another directory."""
+"""Verifies a member's checkpoints and can restore any of them into another directory."""
 
 from __future__ import annotations
 
@@ -16,14 +16,14 @@ from zetcd.runtime.files.durable import OSFileSystem
 
 
 class Checkpoints:
-    """The checkpoints in a directory. The constructor verifies them."""
+    """The set of checkpoints in a directory, each of which is verified on construction."""
 
     def __init__(self, directory: Path, cluster_id: int, progress: Progress) -> None:
-        """Verify every checkpoint in ``directory``, which need not exist."""
+        """Verify every checkpoint in ``directory``. A missing directory is not an error."""
         self._files = CheckpointFiles(OSFileSystem(), str(directory), cluster_id)
         self._progress = progress
         self._names: dict[Base, CheckpointName] = {}
-        #: The result for each checkpoint, oldest first.
+        #: The verification result for each checkpoint, oldest first.
         self.parts: tuple[CheckedPart, ...] = tuple(map(self._verified, self._files.names()))
 
     @property
@@ -35,8 +35,8 @@ class Checkpoints:
         """Restore a checkpoint into an empty directory.
 
         Raises:
-            CorruptCheckpoint: it has changed since it was verified.
-            MissingEncryptionKey: the keys that the environment names do not decrypt it.
+            CorruptCheckpoint: the checkpoint has changed since it was verified.
+            MissingEncryptionKey: the checkpoint cannot be decrypted with the keys specified in the environment.
         """
         self._files.restore(self._names[base], str(directory), keys_of_environment())
 
@@ -74,8 +74,14 @@ class Checkpoints:
         return info
 
     def missing(self, mark: Index) -> tuple[CheckedPart, ...]:
-        """Report a missing file for the checkpoint that the log last recorded. ``mark`` is its index, or 0 if none."""
+        """Report a failure if there is no intact checkpoint at or after ``mark``.
+
+        ``mark`` is the index of the latest checkpoint recorded in the log, or 0 if there is none.
+        """
         if not mark or any(base.index >= mark for base in self._names):
             return ()
-        summary = f"the log is marked at index {mark}, but no intact checkpoint has that index or a later one"
+        summary = (
+            f"the log records a checkpoint at index {mark}, but there is no intact checkpoint at or after that "
+            "index"
+        )
         return (CheckedPart(f"checkpoint {mark} or newer", CheckResult.CORRUPT, summary),)

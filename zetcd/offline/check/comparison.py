@@ -1,6 +1,7 @@
-"""Compares two stores table by table and reports readably where they differ.
+"""Compares two stores table by table and describes the differences in human-readable form.
 
-The report shows keys, but only the sizes and checksums of values, because it may be shared with others.
+Because the report may be shared with other people, it shows only the size and checksum of each value. Keys are not
+redacted.
 """
 
 from __future__ import annotations
@@ -30,7 +31,7 @@ from zetcd.offline.check.report import DIFFERENCES_MAX, CheckedPart, CheckResult
 #: Maximum number of characters to show for a key or an undecodable value.
 _SHOWN_MAX: Final = 60
 _UNREADABLE: Final = (struct.error, ValueError, OverflowError)
-#: A key, its values in the store, and its values in the replay. Either list may be empty.
+#: A key, together with its values in the member's store and in the replayed store. Either list can be empty.
 _Item = tuple[bytes, list[bytes], list[bytes]]
 
 
@@ -39,7 +40,7 @@ class _Side(NamedTuple):
     has_many: bool
 
     def items(self, stop: bytes | None) -> Iterator[tuple[bytes, list[bytes]]]:
-        """Yield each key with all its values, ascending."""
+        """Yield each key together with all of its values, in ascending key order."""
         for key, value in self.table.scan(b"", stop):
             yield key, self.table.values(key) if self.has_many else [value]
 
@@ -47,13 +48,13 @@ class _Side(NamedTuple):
 def compare_table(
     table: Table, store: ReadTransaction, replayed: ReadTransaction, stop: bytes | None = None
 ) -> CheckedPart:
-    """Compare one table of the member's store with the result of replaying the log.
+    """Compare a table in the member's store with the same table rebuilt by replaying the log.
 
     Args:
         table: The table to compare.
         store: The member's store.
-        replayed: The store that the replay produced.
-        stop: The exclusive end of the compared keys, or None for all keys.
+        replayed: The store built by replaying the log.
+        stop: The exclusive upper bound on the keys to compare, or None to compare all keys.
     """
     has_many = table in MULTI_VALUE_TABLES
     sides = _Side(store.table(table), has_many), _Side(replayed.table(table), has_many)
@@ -70,14 +71,14 @@ def compare_table(
     name = f"table {table.name.lower()}"
     if not differences_count:
         return CheckedPart(name, CheckResult.OK, f"{keys_count} keys, all as the log says", facts)
-    summary = f"{differences_count} of {keys_count} keys differ from what the log says"
+    summary = f"{differences_count} of {keys_count} keys do not match the log"
     return CheckedPart(name, CheckResult.CORRUPT, summary, facts, tuple(differences))
 
 
 def _merged(
     found: Iterator[tuple[bytes, list[bytes]]], expected: Iterator[tuple[bytes, list[bytes]]]
 ) -> Iterator[_Item]:
-    """Walk two sorted sequences side by side."""
+    """Merge two sorted sequences by key, yielding each key with its values from both."""
     left, right = next(found, None), next(expected, None)
     while left is not None or right is not None:
         if right is None or (left is not None and left[0] < right[0]):
@@ -93,9 +94,10 @@ def _merged(
 
 
 def _meta_differs(key: bytes, found: list[bytes], expected: list[bytes]) -> bool:
-    """Return whether a META record differs by more than is allowed between members of one cluster.
+    """Return whether a META record differs, ignoring differences that are normal between members.
 
-    Members may differ in compaction progress, in encryption, and in records that earlier versions did not store.
+    Members can legitimately differ in their compaction progress, their encryption state, and records that earlier
+    versions did not store.
     """
     if key in (ENCRYPTION_KEY, FORMER_KEYS_KEY, COUNTED_AT_KEY) or key.startswith(
         (LOG_VERSION_PREFIX, FENCE_PREFIX)
@@ -108,7 +110,7 @@ def _meta_differs(key: bytes, found: list[bytes], expected: list[bytes]) -> bool
     return key != IDENTITY_KEY or not is_same_store(found[0], expected[0])
 
 
-# --- words -----------------------------------------------------------------------------------
+# --- formatting ------------------------------------------------------------------------------
 
 
 def _describe(table: Table, key: bytes, found: list[bytes], expected: list[bytes]) -> str:
@@ -117,14 +119,14 @@ def _describe(table: Table, key: bytes, found: list[bytes], expected: list[bytes
         name = name_of(key)
     except _UNREADABLE:
         name = f"unreadable key {_shown(key)}"
-    # For long lists, show only what is not in both.
+    # The lists can be long, so omit the values that appear in both.
     has = _values_text(form_of, key, [each for each in found if each not in expected])
     says = _values_text(form_of, key, [each for each in expected if each not in found])
-    return f"{name}: store has {has}, log says {says}"
+    return f"{name}: store has {has}, but log has {says}"
 
 
 def _values_text(form_of: Callable[[bytes, bytes], str], key: bytes, values: list[bytes]) -> str:
-    """Return values in a readable form, or their bytes where damage has made them unreadable."""
+    """Format values for display, falling back to raw bytes for any that are too damaged to decode."""
     texts: list[str] = []
     for value in values:
         try:
@@ -179,7 +181,7 @@ def _number_name(what: str) -> Callable[[bytes], str]:
 
 def _lease(_key: bytes, value: bytes) -> str:
     granted, remaining = struct.unpack_from(">QQ", value)
-    end = ", ends with its last key" if value[16:] else ""
+    end = ", revoked when its last key is removed" if value[16:] else ""
     return f"TTL {granted} s, checkpointed {remaining} s{end}"
 
 
@@ -190,8 +192,8 @@ def _attached(_key: bytes, value: bytes) -> str:
 def _state(value: bytes) -> str:
     state = unpack_state(value)
     return (
-        f"index {state.consistent_index} of term {state.applied_term}, "
-        f"revision {state.current_revision}, compacted at {state.compact_revision}"
+        f"index {state.consistent_index}, term {state.applied_term}, revision {state.current_revision}, "
+        f"compacted at {state.compact_revision}"
     )
 
 

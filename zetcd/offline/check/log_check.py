@@ -1,4 +1,4 @@
-"""Verifies a log and reads its entries without changing a byte of it."""
+"""Verifies a write-ahead log and reads its entries without modifying it."""
 
 from __future__ import annotations
 
@@ -26,20 +26,21 @@ from zetcd.runtime.files.log_scan import (
     segment_names,
 )
 
-#: Bytes of entries read at once.
+#: The number of bytes of log entries to read at a time.
 READ_BYTES: Final = 1024 * 1024
 
-#: A callback that receives the current activity, the amount done and the total.
+#: A progress callback. Its arguments are the name of the current activity, the amount of work completed, and the total
+#: amount of work.
 Progress = Callable[[str, int, int], None]
 
 
 def no_progress(_what: str, _done: int, _total: int) -> None:
-    """Ignore a progress update."""
+    """A progress callback that does nothing."""
 
 
 @dataclass(slots=True)
 class LogContent:
-    """A log that has been read completely and is intact."""
+    """A log that has been fully read and verified to be intact."""
 
     index: LogIndex
     cluster_id: int
@@ -54,22 +55,22 @@ class LogContent:
     is_outdated: bool = False
 
     def why_incomplete(self) -> str:
-        """Return why the log may lack entries that its member has acknowledged; empty if it is complete."""
+        """Return the reason why the log may be missing acknowledged entries, or an empty string if it is complete."""
         if self.is_outdated:
-            return "the log replaces a damaged one or is an old copy, and has not received the rest from a leader"
+            return "the log is an old copy or a replacement for a damaged log, and has not yet caught up with a leader"
         if self.index.life.is_mute and not self.index.life.restored_revision:
-            return "the log is new, and the other members have not admitted it"
+            return "the log is new and has not yet been admitted to the quorum by the other members"
         return ""
 
     def entries(self, low: Index, high: Index) -> Iterator[tuple[LogEntry, ...]]:
-        """Yield entries ``[low, high)``, all of which the log must hold, in bounded slices.
+        """Yield the entries in ``[low, high)`` in size-limited slices. The entire range must be present in the log.
 
         Raises:
-            WalCorruption: the disk has changed since the log was verified.
+            WalCorruption: the data on disk has changed since the log was verified.
         """
         while low < high:
             entries = self._reader.read(self.index, low, high, READ_BYTES)
-            assert entries, f"entry {low} is in the log"
+            assert entries, f"entry {low} is missing from the log"
             yield entries
             low = entries[-1].index + 1
 
@@ -78,7 +79,7 @@ class LogContent:
 
 
 class _Verification:
-    """Replays the records of a scan as recovery does."""
+    """Verifies a log by scanning and replaying its records in the same way as startup recovery."""
 
     def __init__(self, filesystem: FileSystem, directory: str, progress: Progress) -> None:
         self._scan = LogScan(filesystem, directory)
@@ -93,7 +94,7 @@ class _Verification:
             if isinstance(event, SegmentBegin):
                 self._begin(event.header)
                 continue
-            assert self._content is not None, "a batch is in a segment"
+            assert self._content is not None, "a batch must be inside a segment"
             if isinstance(event, BatchFound):
                 self._take(self._content, event)
             elif isinstance(event, SegmentEnd):
@@ -134,22 +135,22 @@ class _Verification:
 def read_log(
     filesystem: FileSystem, directory: str, progress: Progress = no_progress
 ) -> LogContent | None:
-    """Verify every segment, batch and record of a log; None if there are no segments.
+    """Verify every segment, batch and record in a log. Return None if there are no segments.
 
     Raises:
-        WalCorruption: the log is damaged; the text says where.
-        OSError: it cannot be read.
+        WalCorruption: the log is damaged. The error message gives the location.
+        OSError: the log cannot be read.
     """
     content = _Verification(filesystem, directory, progress).run()
     if content is not None:
-        # The entries can be read without that file.
+        # Ignore damage to the history file, since the entries can be read without it.
         with suppress(WalCorruption):
             content.is_outdated = read_history_file(filesystem, directory)[1].is_outdated
     return content
 
 
 def cluster_of(filesystem: FileSystem, directory: str) -> int | None:
-    """Return the cluster id in the first segment, or None if that segment is damaged or missing."""
+    """Read the cluster id from the first log segment. Return None if that segment is damaged or missing."""
     try:
         for event in LogScan(filesystem, directory).events():
             if isinstance(event, SegmentBegin):
@@ -160,11 +161,11 @@ def cluster_of(filesystem: FileSystem, directory: str) -> int | None:
 
 
 def log_part(content: LogContent) -> CheckedPart:
-    """Describe an intact log."""
+    """Build the check result for an intact log."""
     index, tail = content.index, content.tail
-    summary = f"entries {index.first_index} to {index.last_index}, each checksum and link verified"
+    summary = f"entries {index.first_index} to {index.last_index}, all checksums and links verified"
     if tail.tail is Tail.TORN:
-        summary += f"; the last batch is torn and will be cut at the next start: {tail.reason}"
+        summary += f"; the last batch is a torn write and will be truncated on the next startup: {tail.reason}"
     if reason := content.why_incomplete():
         summary += f"; {reason}"
     return CheckedPart(

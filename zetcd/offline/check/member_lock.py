@@ -1,7 +1,7 @@
-"""The directories of a stopped member, and the lock that keeps it from starting.
+"""Locates a stopped member's directories and locks them to prevent the member from starting.
 
-The existing lock files of the supervisor and the log are locked in shared mode. Nothing is created or written, several
-checks can run at once, and the member cannot start meanwhile.
+This module takes shared locks on the existing lock files for the supervisor and the log, without creating or writing
+any files. Several checks can run concurrently, but the member cannot start while any of them is running.
 """
 
 from __future__ import annotations
@@ -24,7 +24,7 @@ from zetcd.runtime.lmdb.places import Places
 
 
 class MemberPaths(NamedTuple):
-    """The directories of one member."""
+    """The paths of a member's directories."""
 
     data_dir: Path
     wal_dir: Path
@@ -33,26 +33,26 @@ class MemberPaths(NamedTuple):
 
     @property
     def store_dir(self) -> Path:
-        """The store's directory, which is on disk unless the member was killed while its store was in memory."""
+        """The store's directory. It is located on disk, unless the member was killed while using an in-memory store."""
         left = Places.left_by_kill(self.disk_store_dir, self.wal_dir)
         return self.disk_store_dir if left is None else left.memory
 
     def save_store(self) -> None:
-        """Move a killed member's store from memory to the disk, before a tool changes the member's files."""
+        """Move the in-memory store left by a killed member to disk. Call this before modifying the member's files."""
         if (left := Places.left_by_kill(self.disk_store_dir, self.wal_dir)) is not None:
             with as_owner_of(left.memory_dir):
                 left.save()
                 shutil.rmtree(left.memory_dir, ignore_errors=True)
 
     def refuse_mixed(self) -> None:
-        """Raise `DataDirMismatch` if a stamp shows that the log and the other directories do not belong together."""
+        """Raise `DataDirMismatch` if the stamp files show that the log does not belong with the other directories."""
         parts = Parts(self.data_dir, self.wal_dir)
         if holds_log(str(self.wal_dir)) and parts.member_stamp.exists():
             refuse_mixed_parts(parts)
 
     @classmethod
     def of_config(cls, config: Config) -> MemberPaths:
-        """Return the directories that a configuration names."""
+        """Return the directories specified in a configuration."""
         data_dir = Path(config.data_dir)
         return cls(
             data_dir,
@@ -63,7 +63,10 @@ class MemberPaths(NamedTuple):
 
     @classmethod
     def of_data_dir(cls, data_dir: Path, wal_dir: Path | None = None) -> MemberPaths:
-        """Return the directories of a member; without ``wal_dir`` its log is in ``data_dir``."""
+        """Return the paths for a data directory.
+
+        If ``wal_dir`` is omitted, the log is assumed to be in ``data_dir``.
+        """
         return cls(
             data_dir, wal_dir or data_dir / "wal", data_dir / "db", data_dir / "member" / "snap"
         )
@@ -71,7 +74,7 @@ class MemberPaths(NamedTuple):
 
 @contextmanager
 def held_still(paths: MemberPaths) -> Iterator[None]:
-    """Lock the member's existing directories, so that it cannot start.
+    """Lock the member's existing directories to prevent the member from starting.
 
     Raises:
         DataDirMismatch: the member is running, or its directories do not belong together.
@@ -87,7 +90,8 @@ def held_still(paths: MemberPaths) -> Iterator[None]:
                 fcntl.flock(descriptor, fcntl.LOCK_SH | fcntl.LOCK_NB)
             except BlockingIOError:
                 raise DataDirMismatch(
-                    f"{lock.parent} is in use by a running member; stop it first, or check a copy"
+                    f"{lock.parent} is in use by a running member; stop the member first, or check a copy of its "
+                    "files"
                 ) from None
         paths.refuse_mixed()
         yield

@@ -1,4 +1,4 @@
-"""Chooses a replay's starting state, the index at which it is compared with the store, and its last index."""
+"""Plans a log replay: where it starts, where it is compared with the store, and where it ends."""
 
 from __future__ import annotations
 
@@ -14,40 +14,40 @@ from zetcd.core.wal.log_index import LogIndex
 
 @dataclass(frozen=True, slots=True, order=True)
 class Base:
-    """A state of the tables that a replay can start from."""
+    """A store state that can serve as the starting point for a replay."""
 
     index: Index
     term: Term
-    #: File name of the checkpoint, or an empty string for the empty store.
+    #: The checkpoint's file name, or an empty string if the starting point is the empty store.
     name: str = ""
 
 
-#: The empty state before the first entry.
+#: The empty store, before any entries have been applied.
 EMPTY_BASE = Base(0, 0)
 
 
 class Comparison(Enum):
-    """How the store and the replay can be compared."""
+    """The kind of comparison that is possible between the member's store and the replayed store."""
 
-    #: Store and replay are at the same index, so everything must be equal.
+    #: Both stores are at the same index, so all of their data must match.
     EXACT = 1
-    #: The store is ahead of the log, so only their shared history must be equal.
+    #: The store is ahead of the log, so only the key history that they have in common must match.
     HISTORY = 2
-    #: No comparison is possible; the plan gives the reason.
+    #: The stores cannot be compared. The reason is recorded in the plan.
     NONE = 3
 
 
 class Plan(NamedTuple):
-    """What to replay."""
+    """A plan for replaying the log and comparing the result with the store."""
 
-    #: The state to start from; None if no replay is possible.
+    #: The state to start from, or None if the log cannot be replayed.
     base: Base | None
     comparison: Comparison
-    #: Index at which the store is compared.
+    #: The log index at which the two stores are compared.
     compare_index: Index = 0
-    #: Index at which the replay ends.
+    #: The index of the last entry to replay.
     end_index: Index = 0
-    #: Why there is no comparison or no replay.
+    #: The reason why the comparison or the replay is not possible.
     reason: str = ""
     is_corrupt: bool = False
 
@@ -55,13 +55,14 @@ class Plan(NamedTuple):
 def plan_replay(
     index: LogIndex, bases: Sequence[Base], state: StoreState | None, *, prefers_oldest: bool
 ) -> Plan:
-    """Choose a base for the log, and where the store can be compared.
+    """Choose the starting point for a log replay and the index at which to compare the result with the store.
 
     Args:
-        index: The log's index.
-        bases: Checkpoints that have been verified, in any order.
-        state: The store's position, or None if there is no store to compare.
-        prefers_oldest: Replay as much as possible instead of as little.
+        index: The `LogIndex` of the log to replay.
+        bases: The verified checkpoints, in any order.
+        state: The store's state, or None if there is no store to compare.
+        prefers_oldest: Whether to start from the oldest usable state instead of the newest, replaying as much of the
+            log as possible.
     """
     commit = index.hard_state.commit
     usable = sorted(each for each in (EMPTY_BASE, *bases) if _leads_up_to(each, index))
@@ -69,7 +70,7 @@ def plan_replay(
         return Plan(
             None,
             Comparison.NONE,
-            reason=f"the log begins at index {index.first_index}, and no checkpoint leads up to it",
+            reason=f"the log starts at index {index.first_index}, and no checkpoint covers the entries before it",
             is_corrupt=True,
         )
     reason = "there is no store to compare"
@@ -78,17 +79,20 @@ def plan_replay(
         below = [each for each in usable if each.index <= applied]
         if below:
             return _comparing_plan(index, below[0 if prefers_oldest else -1], state)
-        reason = f"the store is at index {applied}, before every state that a replay can start from"
+        reason = (
+            f"the store is at index {applied}, which is before the earliest point from which the log can be "
+            "replayed"
+        )
     base = usable[0 if prefers_oldest else -1]
     end = max(commit, base.index)
     return Plan(base, Comparison.NONE, end_index=end, reason=reason)
 
 
 def _leads_up_to(base: Base, index: LogIndex) -> bool:
-    """Return whether the log continues where ``base`` ends."""
+    """Return whether the log can be replayed on top of ``base``."""
     if base.index < index.first_index - 1:
         return False
-    # Entries above the commit index may never have been committed, so the base takes precedence.
+    # Log entries beyond the commit index may never have been committed, so ``base`` takes precedence over them.
     return base.index > index.hard_state.commit or index.term_of(base.index) in (None, base.term)
 
 
@@ -96,12 +100,12 @@ def _comparing_plan(index: LogIndex, base: Base, state: StoreState) -> Plan:
     applied, commit = state.consistent_index, index.hard_state.commit
     term = base.term if applied == base.index else index.term_of(applied)
     if term == state.applied_term or applied == 0:
-        # Applied entries are committed, even if the log on disk does not record that yet.
+        # Any entry that has been applied is committed, even if the commit index on disk does not reflect that yet.
         return Plan(base, Comparison.EXACT, applied, max(applied, commit))
     if applied <= commit:
         reason = (
-            f"the store has applied index {applied} with term {state.applied_term}, "
-            f"the committed entry there has term {term}"
+            f"the store applied entry {applied} with term {state.applied_term}, but the committed entry at that "
+            f"index has term {term}"
         )
         return Plan(base, Comparison.NONE, end_index=commit, reason=reason, is_corrupt=True)
     end = max(commit, base.index)

@@ -21,12 +21,15 @@ from zetcd.offline.temporary_store import (
 
 
 class Replay:
-    """A temporary store on which a log is replayed."""
+    """Replays a log into a temporary store."""
 
     def __init__(
         self, log: LogContent, directory: Path, progress: Progress, *, is_restored: bool
     ) -> None:
-        """Open ``directory``, which is empty or holds a restored checkpoint; raises as `open_store` does."""
+        """Open a store in ``directory``, which must be empty or contain a restored checkpoint.
+
+        This method raises the same exceptions as `open_store`.
+        """
         self._log = log
         self._progress = progress
         self._keys = keys_of_environment()
@@ -36,16 +39,16 @@ class Replay:
 
     @property
     def state(self) -> StoreState:
-        """The applied index and revisions that the replay has reached."""
+        """The replayed store's current applied index and revisions."""
         return self._applier.state
 
     def advance(self, index: Index) -> None:
-        """Execute the log up to ``index`` and finish every compaction.
+        """Apply log entries up to ``index``, then complete any pending compaction.
 
         Raises:
             InvariantViolation: the entries are inconsistent.
-            MissingEncryptionKey: one is encrypted with a key that is not there.
-            WalCorruption: the log cannot be read any more.
+            MissingEncryptionKey: an entry is encrypted with a key that is not available.
+            WalCorruption: the log is no longer readable.
         """
         start = self.state.consistent_index
         if index <= start:
@@ -56,7 +59,7 @@ class Replay:
         finish_compaction(self._applier)
 
     def compact_to(self, revision: Revision) -> None:
-        """Drop history that another store has dropped already."""
+        """Compact the key history to match another store that has already been compacted."""
         self.state.compact_revision = max(self.state.compact_revision, revision)
         finish_compaction(self._applier)
 
@@ -65,10 +68,10 @@ class Replay:
 
 
 def hash_of(backend: Backend, revision: Revision) -> HashResult:
-    """Return the HashKV of a store at ``revision``, or at its current revision if that is 0.
+    """Return a store's HashKV at ``revision``, where 0 means the current revision.
 
     Raises:
-        Compacted, FutureRev: the store does not hold the revision.
+        Compacted, FutureRev: the revision is not available in the store.
     """
     hashing = HashKV(revision)
     while True:

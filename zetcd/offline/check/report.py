@@ -1,4 +1,4 @@
-"""The results of a check, from which both the table and the JSON are rendered."""
+"""Defines the check results that are used to render both the table and the JSON output."""
 
 from __future__ import annotations
 
@@ -7,7 +7,8 @@ from typing import Final
 
 import msgspec
 
-#: Maximum number of differences that are listed for each part. The rest are only counted.
+#: The maximum number of differences to list for each part of the check. Any further differences are counted but not
+#: listed.
 DIFFERENCES_MAX: Final = 5
 
 
@@ -15,30 +16,30 @@ class CheckResult(Enum):
     """The outcome of one part of a check."""
 
     OK = "ok"
-    #: The part is damaged, missing or inconsistent.
+    #: The data that was checked is damaged, missing or inconsistent.
     CORRUPT = "corrupt"
-    #: The part could not be checked. This never counts as passed.
+    #: This part of the check could not be run. A skipped check is never treated as a pass.
     SKIPPED = "skipped"
 
 
 class CheckedPart(msgspec.Struct, frozen=True):
-    """One thing that was checked, for example ``log`` or ``table rev``."""
+    """The result for one part of the check, such as ``log`` or ``table rev``."""
 
     name: str
     verdict: CheckResult
-    #: A human-readable summary in one sentence.
+    #: A one-sentence, human-readable summary.
     summary: str
-    #: Counts by name.
+    #: Statistics for this part of the check, keyed by name.
     facts: dict[str, int | str] = {}
-    #: The first differences, one line each.
+    #: One-line descriptions of the first few differences.
     differences: tuple[str, ...] = ()
 
 
 class CheckReport(msgspec.Struct, frozen=True):
-    """What was found in the directories of one member."""
+    """The results of checking a member's directories."""
 
     data_dir: str
-    #: The cluster id in hexadecimal; empty if the log does not record it.
+    #: The cluster id in hexadecimal, or empty if it is not available from the log.
     cluster_id: str
     member_id: str
     verdict: CheckResult
@@ -46,7 +47,7 @@ class CheckReport(msgspec.Struct, frozen=True):
 
 
 def verdict_of(parts: tuple[CheckedPart, ...]) -> CheckResult:
-    """Return the overall result. Damage takes precedence, and a skipped part does not count as passed."""
+    """Return the overall result. Corruption takes precedence, and the check does not pass if any part was skipped."""
     verdicts = [part.verdict for part in parts]
     for verdict in (CheckResult.CORRUPT, CheckResult.SKIPPED):
         if verdict in verdicts:

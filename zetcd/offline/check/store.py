@@ -1,7 +1,7 @@
-"""Opens a member's store for reading without touching anything beside it.
+"""Opens a member's store in read-only mode without touching any other files in its directory.
 
-LMDB maps its file into memory, so a wrong page number or a truncated file can crash the reader instead of raising
-an error. A child process therefore scrubs the file before this process reads it.
+LMDB memory-maps its data file, so a bad page number or a truncated file can crash the reader instead of raising an
+error. To guard against this, the file is scrubbed in a child process before it is read here.
 """
 
 from __future__ import annotations
@@ -23,19 +23,20 @@ from zetcd.errors import ConfigError, MissingEncryptionKey, NotCapable
 from zetcd.offline.check.log_check import Progress, no_progress
 from zetcd.runtime.lmdb.backend import LmdbBackend
 
-#: Minimum map size. LMDB uses the size that the file records if that is larger.
+#: The minimum map size. If the file records a larger size, LMDB uses that instead.
 _MAP_BYTES: Final = 1024 * 1024
 _DAMAGED: Final = 3
-#: Errors that do not indicate damage. The child process uses the errno as its exit code.
+#: Errors that do not indicate damage to the store. The child process reports them by exiting with the errno as its exit
+#: code.
 _NO_DAMAGE: Final = (errno.EACCES, errno.EMFILE, errno.ENFILE)
 
 
 def open_store(directory: Path, *, has_values: bool = True) -> LmdbBackend:
-    """Open the store of a stopped member; LMDB's lock file is not used.
+    """Open a stopped member's store without using LMDB's lock file.
 
     Raises:
-        NotCapable: there is no store.
-        MissingEncryptionKey: its values are wanted, and encrypted with a key that is not there.
+        NotCapable: the store does not exist.
+        MissingEncryptionKey: values were requested, but they are encrypted with a key that is not available.
         lmdb.Error: the file is damaged.
     """
     return LmdbBackend(
@@ -49,17 +50,18 @@ def open_store(directory: Path, *, has_values: bool = True) -> LmdbBackend:
 
 
 def scrub_apart(directory: Path, progress: Progress = no_progress) -> list[Finding] | str:
-    """Scrub the store in a child process; return the findings, or why the file cannot be read.
+    """Scrub the store in a child process. Return the findings, or an error message if the file is unreadable.
 
     Raises:
-        OSError: the file may not be opened.
+        OSError: the file cannot be opened for a reason other than damage.
     """
     command = [sys.executable, "-m", "zetcd.offline.check.store", str(directory)]
     line = ""
     with subprocess.Popen(  # noqa: S603
         command, stdout=subprocess.PIPE, stderr=subprocess.STDOUT, text=True
     ) as child:
-        # The child prints percentages, and then one line with its findings or its error.
+        # The child process prints progress percentages, followed by a final line containing either its findings or an
+        # error.
         for line in map(str.strip, child.stdout or ()):
             if line.isdecimal():
                 progress("store pages", int(line), 100)
@@ -69,12 +71,12 @@ def scrub_apart(directory: Path, progress: Progress = no_progress) -> list[Findi
         raise OSError(child.returncode, line)
     if child.returncode < 0:
         name = signal.Signals(-child.returncode).name
-        return f"the file is damaged: the process that read it crashed with {name}"
+        return f"the file is damaged: the process reading it crashed with {name}"
     return f"the file is damaged: {line or 'it cannot be read'}"
 
 
 def probe(directory: Path, progress: Progress = no_progress) -> str:
-    """Describe the store's damage. The result is empty if the store is intact."""
+    """Return a description of any damage to the store, or an empty string if the store is intact."""
     scrubbed = scrub_apart(directory, progress)
     if isinstance(scrubbed, str):
         return scrubbed
@@ -98,7 +100,7 @@ def _main(directory: str) -> int:
         with closing(open_store(Path(directory))) as store:
             findings = _scrub(store)
     except (ConfigError, MissingEncryptionKey):
-        # This error is not damage. The caller gets the same error when it opens the store.
+        # These errors do not indicate damage, and the caller will get the same error when it opens the store.
         findings = []
     except (lmdb.Error, NotCapable) as error:
         sys.stderr.write(f"{error}\n")

@@ -1,5 +1,6 @@
-"""The part of the operator that waits: it talks to the apiserver and to the members, and decides nothing.
+"""The operator's I/O layer, which communicates with the apiserver and the members but makes no decisions.
 
-`loop` runs one task for each resource. In each pass, `observe` builds a `World`, and `act` carries out the
-decision. Only the operator that holds the Lease acts. All calls to the apiserver go through `kube`.
+The `loop` module runs one task per resource. On each reconcile pass, `observe` builds a `World` and `act` executes the
+resulting decision. Only the operator instance that holds the Lease takes any action. All apiserver calls go through
+`kube`.
 """

@@ -1,4 +1,4 @@
-"""Carries out the actions of one pass, and writes the status and events."""
+"""Executes the actions for a reconcile pass, updates the resource's status and emits events."""
 
 from __future__ import annotations
 
@@ -37,15 +37,15 @@ class Hands:
         version: str,
         secrets: dict[str, Json],
     ) -> None:
-        """Keep the observed state: ``version`` is the resourceVersion, and ``secrets`` are the cluster's Secrets."""
+        """Store the observed state, including the resourceVersion (``version``) and the Secrets (``secrets``)."""
         self._kube, self._members, self._owner, self._world = kube, members, owner, world
         self._version, self._secrets, self._namespace = version, secrets, world.namespace
 
     async def perform(self, action: a.Action) -> None:
-        """Carry out one action.
+        """Execute a single action.
 
         Raises:
-            KubeError, ZetcdError: it was refused, or its outcome is unknown.
+            KubeError, ZetcdError: the action was rejected, or its outcome is unknown.
         """
         kube, namespace, owner = self._kube, self._namespace, self._owner
         match action:
@@ -99,24 +99,27 @@ class Hands:
                 await self._call_member(action)
 
     async def _references(self) -> list[Json]:
-        """Return the owner references that make Kubernetes delete an object with the resource.
+        """Return the owner references that make Kubernetes garbage-collect an object when the resource is deleted.
 
-        The resource was read before its objects, so it may since have been deleted with ``--cascade=orphan``.
+        The resource is fetched again here because it was read before its dependent objects and may have been deleted
+        with ``--cascade=orphan`` in the meantime.
         """
         found = await self._kube.get("EtcdCluster", self._namespace, self._world.name)
         metadata = found["metadata"] if found else {}
         if metadata.get("uid") != self._owner.uid or "deletionTimestamp" in metadata:
-            raise KubeError("the resource is deleted", 404)
+            raise KubeError("the resource has been deleted", 404)
         return list(self._owner.metadata("")["ownerReferences"])
 
     async def _save(self, record: str) -> None:
         patch = {"metadata": {"resourceVersion": self._version}, "status": {"record": record}}
         name = f"{self._world.name}/status"
         saved = await self._kube.patch("EtcdCluster", self._namespace, name, patch)
-        # The apiserver silently drops a field that the installed CRD lacks.
+        # The apiserver silently prunes any field that is not defined in the installed CRD.
         if saved.get("status", {}).get("record") != record:
             raise KubeError(
-                "status.record is unknown: install the operator's version of zetcd-crds", 422
+                "the installed CRD does not define status.record; install the zetcd-crds version that matches "
+                "the operator",
+                422,
             )
 
     async def _call_member(self, action: a.Action) -> None:
@@ -145,7 +148,7 @@ class Hands:
         await self._kube.patch(kind, self._namespace, target.name, patch)
 
     async def _write_object(self, action: a.WriteObject) -> None:
-        """Create or correct an object. An object of the same name that belongs to another owner is left alone."""
+        """Create or update an object. An existing object with the same name but a different owner is left untouched."""
         if (action.kind, action.name) in self._world.objects:
             patch = [
                 {"op": "add", "path": f"/spec/{k}", "value": v} for k, v in action.spec.items()
@@ -179,9 +182,9 @@ class Hands:
 
 
 async def write_status(kube: Kube, resource: Json, status: Json) -> None:
-    """Write the status if it has changed. A condition keeps its transition time until its value changes.
+    """Update the status if it has changed. A condition's transition time is updated only when its value changes.
 
-    A condition that is carried over from the last status also keeps its generation.
+    Conditions carried over from the previous status retain their observed generation.
     """
     metadata, before = resource["metadata"], resource.get("status", {})
     since = {
@@ -200,7 +203,10 @@ async def write_status(kube: Kube, resource: Json, status: Json) -> None:
 
 
 def status_patch(resource: Json, status: Json) -> list[Json]:
-    """Return a JSON patch that sets the status but not the record, which may have been saved in the meantime."""
+    """Return a JSON patch that updates every status field except the operator's record.
+
+    The record is excluded because it may have been saved since the resource was read.
+    """
     metadata, before = resource["metadata"], resource.get("status")
     if before is None:
         unchanged = {
@@ -222,7 +228,7 @@ def status_patch(resource: Json, status: Json) -> list[Json]:
 async def write_event(
     kube: Kube, resource: Json, rule: str, text: str, *, is_warning: bool
 ) -> None:
-    """Create a Kubernetes event, which ``kubectl describe`` shows."""
+    """Emit a Kubernetes event that appears in the output of ``kubectl describe``."""
     metadata, now = resource["metadata"], timestamp(int(time.time()))
     subject = {key: metadata[key] for key in ("name", "namespace", "uid")}
     event = {

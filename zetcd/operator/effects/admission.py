@@ -7,10 +7,11 @@ from zetcd.operator.spec import Json
 
 
 async def create_member_pod(kube: Kube, namespace: str, pod: Json, *, is_dry: bool = False) -> None:
-    """Create the pod. Its archiver gets the member's limits only if Kubernetes refuses it without limits.
+    """Create a member's pod. If it is rejected, retry with the member's resource limits copied to the archiver.
 
-    A ResourceQuota on limits requires every container to have limits, unless a LimitRange supplies them. However,
-    copying them to the archiver doubles the pod's total, which may exceed another quota.
+    A ResourceQuota that covers limits requires every container to specify them, unless a LimitRange provides defaults.
+    The limits are not copied to the archiver up front because that doubles the pod's total and could exceed a different
+    quota.
     """
     try:
         await kube.create("Pod", namespace, pod, is_dry=is_dry)

@@ -1,4 +1,7 @@
-"""Converts Kubernetes objects into the parts of a `World`. It tolerates malformed annotations, as users edit them."""
+"""Converts Kubernetes objects into the structs that make up a `World`.
+
+Malformed annotations are tolerated because users can edit them.
+"""
 
 from __future__ import annotations
 
@@ -17,22 +20,22 @@ from zetcd.operator.spec import Json, bytes_of
 from zetcd.operator.world import Claim, Node, Pod, Record
 
 _TEXT_MAX: Final = 600
-#: Container waiting reasons that are not reported as obstacles.
+#: The container waiting reasons that are not reported as startup problems.
 _ORDINARY_WAITS: Final = ("ContainerCreating", "PodInitializing", "CrashLoopBackOff")
 
 
 def seconds_of(timestamp: str | None) -> float:
-    """Convert a Kubernetes timestamp to seconds since 1970, or to 0 if it is missing."""
+    """Convert a Kubernetes timestamp to Unix time in seconds. Return 0 if the timestamp is missing."""
     return datetime.fromisoformat(timestamp).timestamp() if timestamp else 0
 
 
 def annotation(source: Json, field: str) -> str:
-    """Return one of the operator's annotations; empty if it is not there."""
+    """Return the value of one of the operator's annotations, or an empty string if it is not set."""
     return str(source["metadata"].get("annotations", {}).get(key_of(field), ""))
 
 
 def number(source: Json, field: str) -> float:
-    """Return an annotation as a number; 0 if it is missing or invalid."""
+    """Parse an annotation as a number. Return 0 if it is missing or invalid."""
     with suppress(ValueError):
         if math.isfinite(value := float(annotation(source, field))):
             return value
@@ -40,12 +43,15 @@ def number(source: Json, field: str) -> float:
 
 
 def record_of(resource: Json) -> Record | None:
-    """Return the record; None if it is missing, damaged, or copied from another resource."""
+    """Return the operator's record, or None if it is missing, malformed or copied from another resource."""
     return _own_record(resource, resource.get("status", {}).get("record", ""))
 
 
 def annotated_record_of(resource: Json) -> Record | None:
-    """Return the record from the 0.3.0 operator's annotation, or None if it is missing, damaged or copied."""
+    """Return the record that version 0.3.0 of the operator stored in an annotation.
+
+    Return None if the record is missing, malformed or copied from another resource.
+    """
     return _own_record(resource, annotation(resource, "record"))
 
 
@@ -141,12 +147,14 @@ def _obstacle(scheduled: Json, containers: list[Json]) -> str:
             return f"{waiting.get('reason')}: {waiting.get('message', '')}"
         ended = _last_end(each)
         if each["name"] != MAIN_CONTAINER and ended and not each.get("ready"):
-            return f"its container {each['name']} exits with code {ended['exitCode']}: {_error_of(ended)}"
+            return (
+                f"container {each['name']} exited with code {ended['exitCode']}: {_error_of(ended)}"
+            )
     return ""
 
 
 def _error_of(ended: Json) -> str:
-    """Return the last error in a container's log tail, which mixes JSON and plain-text lines."""
+    """Extract the last error from the tail of a container's log, which can contain both JSON and plain text."""
     if not ended.get("exitCode"):
         return ""
     errors: list[Json] = []
@@ -164,13 +172,13 @@ def _error_of(ended: Json) -> str:
 
 
 def _joined(lines: list[str]) -> str:
-    """Join lines into one, omitting any notes that a command printed before its error."""
+    """Join output lines into a single line, dropping any messages that the command printed before its error."""
     first = next((n for n, each in enumerate(lines) if each.startswith("Error: ")), 0)
     return " | ".join(filter(None, map(str.strip, lines[first:]))).removeprefix("Error: ")
 
 
 def _cause_of(entries: list[Json]) -> str:
-    """Return the last error that names a cause, ignoring the supervisor's later line that the member is stopping."""
+    """Return the last logged error that includes a cause, skipping the supervisor's subsequent shutdown message."""
     for key in ("detail", "error", "reason"):
         if found := [each for each in entries if key in each]:
             return f"{found[-1].get('event')}: {found[-1][key]}"

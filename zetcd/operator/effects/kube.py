@@ -16,7 +16,7 @@ from lightkube.config.client_adapter import AsyncClient, ConnectionParams
 from zetcd.operator.names import API_VERSION
 from zetcd.operator.spec import Json
 
-#: API version and plural of each kind that the operator uses.
+#: The API version and plural resource name for each kind that the operator uses.
 KINDS: Final = {
     "EtcdCluster": (API_VERSION, "etcdclusters"),
     "Event": ("v1", "events"),
@@ -28,22 +28,24 @@ KINDS: Final = {
     "Secret": ("v1", "secrets"),
     "Service": ("v1", "services"),
 }
-#: The timeout of a call. It is also sent to the apiserver, so that an abandoned call does not run much later.
+#: The timeout for API calls. It is also passed to the apiserver so that a call cannot take effect long after the
+#: operator has given up on it.
 CALL_SECONDS: Final = 5
-#: The timeout of writes while admission is slow. A hanging webhook is ignored after at most 30 s.
+#: The timeout for writes while admission control is slow. The apiserver gives up on an unresponsive webhook after at
+#: most 30 s.
 SLOW_CALL_SECONDS: Final = 35
-#: Admission is considered slow for this long after the last slow write.
+#: How long admission control is assumed to remain slow after the most recent slow write.
 _SLOW_SECONDS: Final = 600
-#: Watches are kept short, because a dead connection looks the same as a watch without changes.
+#: Watches use a short timeout because a dead connection is indistinguishable from an idle watch.
 _WATCH_SECONDS: Final = 60
 _CALLS_AT_ONCE: Final = 8
 
 
 class KubeError(Exception):
-    """A call was refused, or its outcome is unknown."""
+    """Raised when an apiserver call is rejected or its outcome is unknown."""
 
     def __init__(self, text: str, code: int = 0) -> None:
-        """``code`` is the HTTP status; 0 if there was no answer."""
+        """Create an error with HTTP status ``code``, which is 0 if no response was received."""
         super().__init__(text)
         self.code = code
 
@@ -56,46 +58,48 @@ def _translated() -> Iterator[None]:
         status = lightkube.ApiError(error.request, error.response).status
         raise KubeError(status.message or str(error), error.response.status_code) from None
     except lightkube.ConfigError as error:
-        # lightkube reads a token file, or runs a plug-in, during the call.
-        raise KubeError(f"no credentials for the apiserver: {error}") from None
+        # A credential error can occur during any call, because lightkube reads the token file or runs the credential
+        # plugin on demand.
+        raise KubeError(f"cannot obtain credentials for the apiserver: {error}") from None
     except (httpx2.HTTPError, OSError, msgspec.DecodeError) as error:
         raise KubeError(
-            f"no answer from the apiserver: {str(error) or type(error).__name__}"
+            f"no response from the apiserver: {str(error) or type(error).__name__}"
         ) from None
 
 
 class Kube:
-    """A client of the apiserver. Every call raises `KubeError`.
+    """A Kubernetes apiserver client. All calls raise `KubeError` on failure.
 
-    lightkube finds the configuration, authenticates and renews tokens. The requests are written here, because its
-    own methods take no preconditions for deletions, and its watch hides that it has missed events.
+    lightkube is used to load the configuration, authenticate and refresh tokens. Requests are built directly because
+    lightkube's methods do not support delete preconditions, and its watch implementation does not report missed events.
     """
 
     def __init__(self) -> None:
-        """Use the pod's service account, or else the user's kubeconfig."""
+        """Configure the client from the pod's service account, falling back to the user's kubeconfig."""
         try:
             config = lightkube.KubeConfig.from_env().get()
         except lightkube.ConfigError as error:
-            raise KubeError(f"{error}: run it in a pod, or set KUBECONFIG") from None
+            raise KubeError(f"{error}; run the operator in a pod, or set KUBECONFIG") from None
         if config is None:
             raise KubeError(
-                "the kubeconfig has no current context: kubectl config use-context NAME"
+                "the kubeconfig has no current context; select one with kubectl config use-context NAME"
             )
         #: The namespace in which the operator runs.
         self.namespace: str = config.namespace
         if config.user is None:
-            raise KubeError("the current context of the kubeconfig names no user")
+            raise KubeError("the current kubeconfig context does not specify a user")
         try:
             self._http = AsyncClient(
                 config, ConnectionParams(timeout=httpx2.Timeout(CALL_SECONDS + 1))
             )
         except (lightkube.ConfigError, OSError) as error:
-            raise KubeError(f"the kubeconfig's credentials cannot be used: {error}") from None
-        #: Limits concurrent calls for resources. Calls for the Lease bypass it.
+            raise KubeError(f"cannot use the credentials in the kubeconfig: {error}") from None
+        #: Limits the number of concurrent API calls made to reconcile resources. Lease calls are exempt from this
+        #: limit.
         self.turns = asyncio.Semaphore(_CALLS_AT_ONCE)
-        #: Until this monotonic time, writes need `SLOW_CALL_SECONDS`.
+        #: The monotonic time until which writes need the longer `SLOW_CALL_SECONDS` timeout.
         self.slow_until = 0.0
-        #: The longest call timeout that is safe with the Lease's current duration.
+        #: The longest API call timeout that can safely be used, given the current Lease duration.
         self.covered_seconds: float = CALL_SECONDS
 
     async def close(self) -> None:
@@ -103,13 +107,13 @@ class Kube:
 
     @contextmanager
     def _limit(self, method: str, path: str) -> Iterator[float]:
-        """Provide the timeout for a call, and record a write that takes longer than usual."""
+        """Yield the timeout to use for a call, and keep track of unusually slow writes."""
         if method == "GET":
             yield CALL_SECONDS
             return
         began = time.monotonic()
-        # Lease writes are exempt from `covered_seconds`, because they extend the Lease and a late one fails its
-        # precondition.
+        # Lease writes are not capped by `covered_seconds`, because they are needed to extend the Lease, and a delayed
+        # one would fail its precondition.
         is_lease = path.startswith(f"apis/{KINDS['Lease'][0]}/")
         longest = SLOW_CALL_SECONDS if is_lease else self.covered_seconds
         try:
@@ -134,7 +138,7 @@ class Kube:
             return msgspec.json.decode(response.content, type=Json)
 
     async def get(self, kind: str, namespace: str, name: str) -> Json | None:
-        """Return an object; None if there is none."""
+        """Get an object, or return None if it does not exist."""
         try:
             return await self._call("GET", _path(kind, namespace, name))
         except KubeError as error:
@@ -143,13 +147,13 @@ class Kube:
             raise
 
     async def select(self, kind: str, namespace: str, labels: str) -> list[Json]:
-        """List the current objects that have these labels."""
+        """List the objects that currently match a label selector."""
         return list(
             (await self._call("GET", _path(kind, namespace), labelSelector=labels))["items"]
         )
 
     async def create(self, kind: str, namespace: str, body: Json, *, is_dry: bool = False) -> Json:
-        """Create an object, or only validate it in a dry run."""
+        """Create an object. In a dry run, the object is validated but not created."""
         whole = {"apiVersion": KINDS[kind][0], "kind": kind} | body
         dry = {"dryRun": "All"} if is_dry else {}
         return await self._call(
@@ -157,15 +161,18 @@ class Kube:
         )
 
     async def patch(self, kind: str, namespace: str, name: str, patch: Json | list[Json]) -> Json:
-        """Apply a merge patch, or a JSON patch if given a list. A uid or resourceVersion acts as a precondition."""
+        """Apply a merge patch, or a JSON patch if given a list.
+
+        Any uid or resourceVersion in the patch acts as a precondition.
+        """
         return await self._call("PATCH", _path(kind, namespace, name), patch)
 
     async def delete(self, kind: str, namespace: str, name: str, uid: str) -> None:
-        """Delete the object with this uid, gracefully."""
+        """Gracefully delete the object with the given uid."""
         await self._call("DELETE", _path(kind, namespace, name), {"preconditions": {"uid": uid}})
 
     async def evict(self, namespace: str, name: str, uid: str) -> None:
-        """Evict the pod with this uid, if its disruption budget allows it."""
+        """Evict the pod with the given uid, subject to its PodDisruptionBudget."""
         eviction = {
             "apiVersion": "policy/v1",
             "kind": "Eviction",
@@ -175,7 +182,7 @@ class Kube:
         await self._call("POST", _path("Pod", namespace, f"{name}/eviction"), eviction)
 
     async def watch(self, kind: str, namespace: str, labels: str) -> AsyncIterator[Json]:
-        """Yield the metadata of all existing objects, and then of each object that changes in the next minute."""
+        """Yield the metadata of all existing objects, followed by that of any that change in the next minute."""
         params = {"watch": "true", "labelSelector": labels, "timeoutSeconds": str(_WATCH_SECONDS)}
         only_metadata = {"Accept": "application/json;as=PartialObjectMetadata;g=meta.k8s.io;v=v1"}
         timeout = httpx2.Timeout(CALL_SECONDS, read=_WATCH_SECONDS + CALL_SECONDS)
@@ -194,7 +201,11 @@ class Kube:
 
 
 async def _lines(response: httpx2.Response) -> AsyncIterator[bytes]:
-    """Yield complete lines. The library's own method also splits at U+0085, which a JSON string may contain."""
+    """Yield complete lines from a streaming response.
+
+    The HTTP library's line iterator is not used because it also splits on U+0085, which can appear inside a JSON
+    string.
+    """
     rest = b""
     async for chunk in response.aiter_bytes():
         *lines, rest = (rest + chunk).split(b"\n")

@@ -1,8 +1,10 @@
-"""Elects the active operator with a Lease. It uses the local clock, never the timestamps in the Lease.
+"""Implements leader election between operator instances using a Kubernetes Lease.
 
-The Lease lasts four times the timeout of a call. The holder starts calls only in the first half, so that they
-finish before another operator takes over. While a webhook hangs, writes take longer, and the holder extends the
-Lease first.
+Expiry is measured with the local clock, never with the timestamps in the Lease.
+
+The Lease duration is four times the API call timeout. The holder starts calls only during the first half of that
+period, so they finish before another operator can take over. If an unresponsive webhook is slowing down writes, the
+holder extends the Lease before using a longer timeout.
 """
 
 from __future__ import annotations
@@ -32,20 +34,25 @@ class Lease:
         self._kube, self._namespace = kube, namespace
         self._identity = f"{socket.gethostname()}_{secrets.token_hex(4)}"
         self._held_until = 0.0
-        #: The resourceVersion that was last read or written, and when it was first seen.
+        #: The most recently read or written resourceVersion, and the time at which it was first observed.
         self._seen = ("", 0.0)
-        #: The duration of another operator's Lease, counted from its last change, or 0 if no other operator holds it.
+        #: How long another operator's Lease remains valid after its last update, or 0 if no other operator holds the
+        #: Lease.
         self._taken_seconds = 0
-        #: How often the Lease was acquired. Observations from an earlier term are not acted on.
+        #: The number of times this operator has acquired the Lease. The operator never acts on state that it observed
+        #: during an earlier term.
         self._terms = 0
 
     @property
     def term(self) -> int:
-        """A number that stays the same while the Lease is held without a break; 0 if it is not held."""
+        """The number of the current leadership term, or 0 if this operator does not hold the Lease.
+
+        The number remains the same as long as the Lease is held without interruption.
+        """
         return self._terms if time.monotonic() < self._held_until else 0
 
     async def keep(self) -> None:
-        """Acquire and renew the Lease, for ever."""
+        """Acquire the Lease and keep renewing it indefinitely."""
         log = structlog.get_logger()
         while True:
             was_held = bool(self.term)
@@ -61,7 +68,8 @@ class Lease:
             await asyncio.sleep(_RENEW_SECONDS)
 
     async def _attempt(self) -> None:
-        # The holder can skip the read, because its write is refused if the Lease has changed.
+        # The current holder does not need to read the Lease first, because its write will be rejected if the Lease has
+        # changed.
         exists = bool(self.term) or await self._read()
         began, now = time.monotonic(), datetime.now(UTC).strftime("%Y-%m-%dT%H:%M:%S.%fZ")
         if began - self._seen[1] < self._taken_seconds:
@@ -91,7 +99,10 @@ class Lease:
         return bool(until) and time.monotonic() < until + SLOW_CALL_SECONDS
 
     async def _read(self) -> bool:
-        """Record the Lease's holder, and return whether it exists. A deleted Lease counts as held until it expires."""
+        """Read the Lease to see who holds it, and return whether the Lease exists.
+
+        A deleted Lease is still treated as held until it would have expired.
+        """
         found = await self._kube.get("Lease", self._namespace, _NAME)
         if found is not None and found["metadata"]["resourceVersion"] != self._seen[0]:
             self._seen = (found["metadata"]["resourceVersion"], time.monotonic())
@@ -108,7 +119,7 @@ class Lease:
         return await self._kube.patch("Lease", self._namespace, _NAME, patch)
 
     async def release(self) -> None:
-        """Let another operator take over at once, unless a slow write may still be carried out."""
+        """Release the Lease so another operator can take over immediately, unless a slow write may be in flight."""
         if self.term and not self._may_have_slow_calls():
             self._held_until = 0
             with suppress(KubeError):

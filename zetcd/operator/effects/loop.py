@@ -1,4 +1,7 @@
-"""Runs one task for each resource. A task wakes when one of its objects changes, or after the delay from `decide`."""
+"""Runs one reconcile task per resource.
+
+A task wakes up when one of the resource's objects changes, or when the delay returned by `decide` has elapsed.
+"""
 
 from __future__ import annotations
 
@@ -29,15 +32,16 @@ from zetcd.operator.world import SpecRefusal, Waits
 from zetcd.telemetry.log import configure_process
 
 _WATCHED: Final = ("EtcdCluster", "Pod", "PersistentVolumeClaim", *CACHED_KINDS)
-#: The least time between two passes of one resource, so that a burst of changes costs one pass.
+#: The minimum interval between reconcile passes for a resource. It allows a burst of changes to be handled in a single
+#: pass.
 _PAUSE_SECONDS: Final = 0.2
 _RETRY_SECONDS: Final = 2.0
-#: Maximum number of concurrent passes. Each holds a thread and a connection for every member.
+#: The maximum number of concurrent reconcile passes. Each pass uses one thread and one connection per member.
 _PASSES_AT_ONCE: Final = 32
 
 
 def run(namespace: str, repository: str, waits: Waits) -> int:
-    """Run the operator until SIGTERM or SIGINT; return the exit code."""
+    """Run the operator until it receives SIGTERM or SIGINT, and return the exit code."""
     configure_process(actor="operator")
     try:
         asyncio.run(Operator(namespace, repository, waits).run())
@@ -48,10 +52,10 @@ def run(namespace: str, repository: str, waits: Waits) -> int:
 
 
 class Operator:
-    """The state that the tasks of all resources share."""
+    """The state shared by all reconcile tasks."""
 
     def __init__(self, namespace: str, repository: str, waits: Waits) -> None:
-        """Manage the resources in ``namespace``, or in all namespaces if it is empty."""
+        """Create an operator for the resources in ``namespace``. An empty string selects all namespaces."""
         self.kube, self.repository, self.waits = Kube(), repository, waits
         self.lease = Lease(self.kube, namespace or self.kube.namespace)
         self.http = httpx2.AsyncClient(trust_env=False, verify=False)
@@ -61,7 +65,7 @@ class Operator:
         self._tasks = asyncio.TaskGroup()
 
     async def run(self) -> None:
-        """Watch and reconcile the resources until a stop signal arrives."""
+        """Watch and reconcile resources until a shutdown signal is received."""
         structlog.get_logger().info(
             "starting", version=__version__, namespace=self._namespace or "all"
         )
@@ -85,10 +89,10 @@ class Operator:
                 async for metadata in self.kube.watch(kind, self._namespace, labels):
                     self._notice(kind, metadata)
             except KubeError as error:
-                hint = {"hint": "install the chart zetcd-crds"} if error.code == 404 else {}
+                hint = {"hint": "install the zetcd-crds chart"} if error.code == 404 else {}
                 structlog.get_logger().warning("cannot watch", kind=kind, error=str(error), **hint)
             await asyncio.sleep(_RETRY_SECONDS)
-            # The next watch will not report objects that are deleted before it starts.
+            # Invalidate the caches, because the next watch will not report objects that were deleted before it started.
             for keeper in self._keepers.values() if kind in CACHED_KINDS else ():
                 keeper.observer.forget()
 
@@ -124,7 +128,7 @@ class Keeper:
         self._log = structlog.get_logger().bind(namespace=namespace, cluster=name)
         self.observer = Observer(operator.kube, namespace, name)
         self.changed = asyncio.Event()
-        #: The last message of each rule, so that a repeated message is logged only once.
+        #: The most recent message from each rule, used to avoid logging the same message repeatedly.
         self._said: dict[str, str] = {}
 
     async def run(self) -> None:
@@ -147,7 +151,7 @@ class Keeper:
                 await asyncio.wait_for(self.changed.wait(), wait)
 
     async def _pass(self) -> float | None:
-        """Return the seconds until the next pass; None if the resource is gone."""
+        """Run a reconcile pass and return the delay in seconds, or None if the resource no longer exists."""
         operator, term = self._operator, self._operator.lease.term
         async with self._kube.turns:
             resource = await self._kube.get("EtcdCluster", self._namespace, self._name)
@@ -157,7 +161,8 @@ class Keeper:
                 spec = spec_of(resource)
             except msgspec.ValidationError as error:
                 refusal = SpecRefusal(
-                    "SpecUnknown", f"{error}: install the operator's version of zetcd-crds"
+                    "SpecUnknown",
+                    f"{error}; install the zetcd-crds version that matches the operator",
                 )
                 await write_status(self._kube, resource, bare_status(State.STUCK, "", refusal))
                 return operator.waits.resync
@@ -191,7 +196,7 @@ class Keeper:
     async def _take(
         self, step: Step, hands: Hands, resource: Json, term: int
     ) -> tuple[str, bool] | None:
-        """Carry out a step. If it fails, return the reason and whether the failure is permanent."""
+        """Execute a step. On failure, return the error message and whether the failure is permanent."""
         text, failure = step.text, None
         try:
             for action in step.actions:
@@ -203,9 +208,9 @@ class Keeper:
         except (KubeError, ZetcdError) as error:
             code = error.code if isinstance(error, KubeError) else 0
             if code == 404:
-                return None  # The object has gone meanwhile, and the next pass sees that.
+                return None  # The object was deleted; the next pass will notice.
             is_taken = "already exists" in str(error) and "being deleted" not in str(error)
-            text = f"this step has failed: {step.text or step.rule.replace('_', ' ')}: {error}"
+            text = f"step failed: {step.text or step.rule.replace('_', ' ')}: {error}"
             failure = (text, code in (400, 403, 422) or is_taken)
         if text and self._said.get(step.rule) != text:
             (self._log.warning if failure else self._log.info)(text, rule=step.rule)

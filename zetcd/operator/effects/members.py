@@ -1,4 +1,4 @@
-"""Talks to the members of one cluster, as the user root."""
+"""Communicates with a cluster's members as the root user."""
 
 from __future__ import annotations
 
@@ -31,7 +31,7 @@ from zetcd.operator.names import CLIENT_PORT, METRICS_PORT, TLS_FILES, Names
 from zetcd.operator.world import Archive, MemberAnswer, Pod
 
 ASK_SECONDS: Final = 2.0
-#: The login timeout, which allows for the member running bcrypt.
+#: The login timeout. It includes time for the member to verify the password with bcrypt.
 _LOG_IN_SECONDS: Final = 5.0
 _ROOT: Final = "root"
 _DENIALS: Final = (AuthFailed, PermissionDenied, UserEmpty)
@@ -42,22 +42,28 @@ _SAMPLE: Final = re.compile(
 
 
 class Members:
-    """The member connections of one pass. They use the pods' IP addresses, because DNS can lag or fail."""
+    """The connections to members during one reconcile pass.
+
+    Connections use pod IP addresses because DNS can be out of date or unavailable.
+    """
 
     def __init__(self, names: Names, tls: TlsOptions, stack: ExitStack, password: str = "") -> None:
-        """``stack`` closes the connections. Root's ``password`` is used only where no certificate names the user."""
+        """Set up connections that will be closed by ``stack``.
+
+        The root ``password`` is used only if the operator is not authenticated by a client certificate.
+        """
         self._password = password
         self._names, self._tls, self._stack = names, tls, stack
         self._clients: dict[str, AsyncClient] = {}
 
     def client(self, member: str) -> AsyncClient:
-        """Return the client of a member that has answered in this pass.
+        """Return the client for a member that has responded during this reconcile pass.
 
         Raises:
-            NotConnected: the member has not answered.
+            NotConnected: the member has not responded.
         """
         if member not in self._clients:
-            raise NotConnected(f"{member} has not answered")
+            raise NotConnected(f"{member} has not responded")
         return self._clients[member]
 
     def _connect(self, pod: Pod) -> AsyncClient:
@@ -67,16 +73,20 @@ class Members:
         return self._stack.enter_context(closing(AsyncClient(options=options)))
 
     async def ask(self, pod: Pod, member_id: str) -> MemberAnswer:
-        """Return a member's verdict and status, which need no quorum. ``member_id`` is empty if its claim is gone."""
+        """Fetch a member's health verdict and status. Neither request requires a quorum.
+
+        ``member_id`` is empty if the member's volume claim no longer exists.
+        """
         try:
             client = self._connect(pod)
             verdict = await client.health(timeout=ASK_SECONDS)
         except ZetcdError as error:
             return MemberAnswer(error=str(error))
-        # After a node restarts, a pod's status may show an IP address that now belongs to another cluster's member.
+        # After a Kubernetes node restarts, a pod's status may show a stale IP address that now belongs to a member of
+        # another cluster.
         if member_id and verdict.seen_by != member_id:
             return MemberAnswer(
-                error=f"another member, {verdict.seen_by}, answers at {pod.address}"
+                error=f"a different member ({verdict.seen_by}) is responding at {pod.address}"
             )
         self._clients[pod.name] = client
         try:
@@ -102,7 +112,7 @@ class Members:
         return await client.status(timeout=ASK_SECONDS)
 
     async def enable_authentication(self, member: str) -> None:
-        """Set root's password, and enable authentication. This is safe to repeat after an interruption."""
+        """Set the root password and enable authentication. This is safe to retry if it is interrupted."""
         if problem := problem_of_password(self._password):
             raise InvalidArgument(problem)
         client = self.client(member)
@@ -112,20 +122,23 @@ class Members:
             await client.user_change_password(_ROOT, self._password)
         await client.user_grant_role(_ROOT, _ROOT)
         await client.auth_enable()
-        # Later steps of this pass use the same connection.
+        # Log in now, because later steps in this reconcile pass reuse the connection.
         await client.authenticate(_ROOT, self._password, timeout=_LOG_IN_SECONDS)
 
 
 def problem_of_password(password: str) -> str:
-    """Return why a Secret's value is not a valid root password, or an empty string if it is valid."""
+    """Validate a root password read from a Secret. Return an error message, or an empty string if it is valid."""
     if password and password == password.rstrip("\r\n"):
         return ""
-    return "the password in the Secret of spec.auth.rootPassword is empty, is not UTF-8, or ends with a line break"
+    return (
+        "the password in the Secret referenced by spec.auth.rootPassword is empty, is not valid UTF-8, or ends "
+        "with a line break"
+    )
 
 
 @contextmanager
 def connected(names: Names, files: Files, password: str = "") -> Iterator[Members]:
-    """Yield connections to the members that use the certificates in the client Secret."""
+    """Yield a set of member connections configured with the certificates from the client Secret."""
     with ExitStack() as stack:
         tls = TlsOptions()
         if names.has_tls:
@@ -140,7 +153,10 @@ def connected(names: Names, files: Files, password: str = "") -> Iterator[Member
 async def with_metrics(
     answer: MemberAnswer, http: httpx2.AsyncClient, address: str
 ) -> MemberAnswer:
-    """Add a member's metrics. Reading them needs no certificate, so it works even if the Secrets were lost."""
+    """Scrape a member's metrics and add them to ``answer``.
+
+    The metrics endpoint does not require a certificate, so this works even if the Secrets have been lost.
+    """
     with suppress(httpx2.HTTPError, ValueError):
         url = httpx2.URL(scheme="http", host=address, port=METRICS_PORT, path="/metrics")
         return read_metrics(answer, (await http.get(url, timeout=ASK_SECONDS)).text)
@@ -148,7 +164,7 @@ async def with_metrics(
 
 
 def read_metrics(answer: MemberAnswer, text: str) -> MemberAnswer:
-    """Add the archive, scrub and repair state and the certificate expiry times from the metrics to the answer."""
+    """Update ``answer`` with the archive, scrub, repair and certificate expiry metrics parsed from ``text``."""
     samples = [(name, labels, float(value)) for name, labels, value in _SAMPLE.findall(text)]
     values = {name: value for name, _, value in samples}
 

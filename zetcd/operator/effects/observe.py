@@ -1,4 +1,4 @@
-"""Builds the `World` of one resource by querying Kubernetes and then the members."""
+"""Builds the `World` for a resource by querying Kubernetes and then the cluster members."""
 
 from __future__ import annotations
 
@@ -35,12 +35,13 @@ from zetcd.operator.world import (
     World,
 )
 
-#: Kinds that are cached until they change. This is safe because they never cause a member to be stopped or removed.
+#: Objects of these kinds are cached until they change. Caching them is safe because they never cause the operator to
+#: stop or remove a member.
 CACHED_KINDS: Final = ("Service", "PodDisruptionBudget", "Secret")
 
 
 class Observer:
-    """Reads the objects of one resource. The resource, its pods and its claims never come from a cache."""
+    """Reads the Kubernetes objects for one resource. The resource, its pods and its claims are never cached."""
 
     def __init__(self, kube: Kube, namespace: str, name: str) -> None:
         self._kube, self._namespace, self._name = kube, namespace, name
@@ -48,7 +49,7 @@ class Observer:
         self._changes = 0
 
     def forget(self) -> None:
-        """Empty the cache."""
+        """Invalidate the cache."""
         self._cache.clear()
         self._changes += 1
 
@@ -56,7 +57,7 @@ class Observer:
         return await self._kube.select(kind, self._namespace, f"{CLUSTER_LABEL}={self._name}")
 
     async def cached(self, kind: str) -> dict[str, Json]:
-        """Return the cluster's objects of one of the `CACHED_KINDS`, by name."""
+        """Return the cluster's objects of the given kind, keyed by name. The kind must be in `CACHED_KINDS`."""
         if kind in self._cache:
             return self._cache[kind]
         changes = self._changes
@@ -68,7 +69,7 @@ class Observer:
         return found
 
     async def secrets(self, names: Names) -> dict[str, Json]:
-        """Return the Secrets with the cluster's certificates. User-provided Secrets are not watched."""
+        """Return the Secrets that contain the cluster's certificates. User-provided Secrets are not watched."""
         if names.provided is None:
             return await self.cached("Secret")
         wanted = msgspec.structs.astuple(names.provided)
@@ -80,9 +81,9 @@ class Observer:
     async def objects(
         self, resource: Json, spec: Spec, owner: Owner, secrets: dict[str, Json], waits: Waits
     ) -> World:
-        """Return the state observed in Kubernetes. ``secrets`` are the cluster's own Secrets."""
+        """Build a `World` from the cluster's Kubernetes objects, using the Secrets passed in ``secrets``."""
         names, record = owner.names, facts.record_of(resource)
-        # Read them concurrently, because a busy apiserver may take a second for each.
+        # Send the list requests concurrently, because each can take a second on a busy apiserver.
         listed_pods, listed_claims, services, budgets = await asyncio.gather(
             self._all("Pod"),
             self._all("PersistentVolumeClaim"),
@@ -133,7 +134,10 @@ class Observer:
         return dict(zip(names, map(facts.node_of, found), strict=True))
 
     async def root_password(self, spec: Spec) -> str:
-        """Return the value of ``auth.rootPassword``; empty if there is none. It is never stored in a `World`."""
+        """Return the password from ``auth.rootPassword``, or an empty string if it is not set.
+
+        The password is never stored in a `World`.
+        """
         if spec.auth is None:
             return ""
         secret = spec.auth.root_password
@@ -155,15 +159,17 @@ class Observer:
     async def _refusal(
         self, spec: Spec, owner: Owner, secrets: dict[str, Json]
     ) -> SpecRefusal | None:
-        """Detect problems with the spec that would otherwise appear only after a member has been stopped."""
+        """Check the spec for problems that would otherwise not be discovered until a member had been stopped."""
         template = template_of(spec)
         if problems := problems_of(owner.names, template):
             return SpecRefusal("ConfigInvalid", problems)
         for field, secret, key in _secrets_of(spec):
             found = await self._kube.get("Secret", self._namespace, secret.name)
             if found is None or (key and key not in found.get("data", {})):
-                what = f"the Secret {secret.name}" + (f" with the key {key}" if key else "")
-                return SpecRefusal("SecretMissing", f"spec.{field} needs {what}: create it")
+                what = f"a Secret named {secret.name}" + (f" with the key {key}" if key else "")
+                return SpecRefusal(
+                    "SecretMissing", f"spec.{field} requires {what}; create it to continue"
+                )
         if spec.auth and (problem := problem_of_password(await self.root_password(spec))):
             return SpecRefusal("SecretInvalid", problem)
         if problem := _problem_of_provided(owner.names, secrets):
@@ -171,25 +177,28 @@ class Observer:
         claim = spec.backup.claim if spec.backup else ""
         if claim and await self._kube.get("PersistentVolumeClaim", self._namespace, claim) is None:
             return SpecRefusal(
-                "ClaimMissing", f"spec.backup.claim needs the claim {claim}: create it"
+                "ClaimMissing",
+                f"spec.backup.claim requires a PersistentVolumeClaim named {claim}; create it to continue",
             )
         trial = Claim(name="trial", member=f"{self._name}-trial", incarnation="trial")
         pod = manifests.member_pod(owner, CreatePod(trial, template, join=()))
         try:
             await create_member_pod(self._kube, self._namespace, pod, is_dry=True)
         except KubeError as error:
-            # A quota may reject this extra pod, yet still admit the pods that replace existing members.
+            # A ResourceQuota may reject this additional pod even though it would admit pods that replace existing
+            # members.
             is_invalid = error.code in (400, 403, 422) and "exceeded quota" not in str(error)
-            # Raising here would end every pass before it reports, renews certificates or retains volumes.
+            # Raising an exception here would abort every reconcile pass before it could update the status, renew
+            # certificates or retain volumes.
             if is_invalid or "failed calling webhook" in str(error):
-                return SpecRefusal("PodInvalid", f"Kubernetes refuses the pods: {error}")
+                return SpecRefusal("PodInvalid", f"Kubernetes rejected the pod spec: {error}")
             if error.code != 403:
                 raise
         return None
 
 
 def _orphans(kind: str, objects: Iterable[Json]) -> Iterator[Orphan]:
-    """Yield the objects that the operator has made, and that have lost their owner."""
+    """Yield the objects that were created by the operator but no longer have an owner reference."""
     for metadata in (each["metadata"] for each in objects):
         is_own = metadata["labels"].items() >= MANAGED_BY.items()
         if is_own and not (metadata.get("ownerReferences") or "deletionTimestamp" in metadata):
@@ -203,18 +212,18 @@ def _member_bundle(names: Names, secrets: dict[str, Json]) -> Bundle | None:
 
 
 def _problem_of_provided(names: Names, secrets: dict[str, Json]) -> str:
-    """Return any known reason why the provided certificates would break connections to the members."""
+    """Check the user-provided certificates and describe any problem that would break connections to members."""
     if names.provided is None:
         return ""
     bundle, pods = _member_bundle(names, secrets), names.host("*")
     if bundle is not None and pods in bundle.names:
         return ""
     both = f"{names.provided.peer} and {names.provided.server}"
-    return f"spec.tls.secrets: tls.crt of both {both} must be a certificate for the name {pods}"
+    return f"spec.tls.secrets: tls.crt in both {both} must contain a certificate that is valid for {pods}"
 
 
 def _secrets_of(spec: Spec) -> Iterator[tuple[str, SecretName, str]]:
-    """Yield the spec field, Secret name and key of each secret value that members need to start."""
+    """Yield the spec field, Secret name and key for each secret value that members require at startup."""
     provided = msgspec.structs.asdict(spec.tls.secrets) if spec.tls.secrets else {}
     for use, name in provided.items():
         yield from ((f"tls.secrets.{use}", SecretName(name), each) for each in TLS_FILES)
@@ -235,22 +244,22 @@ def _secrets_of(spec: Spec) -> Iterator[tuple[str, SecretName, str]]:
 
 
 def spec_of(resource: Json) -> Spec:
-    """Return the spec of a resource.
+    """Parse and return a resource's spec.
 
     Raises:
-        msgspec.ValidationError: the installed CRD is not this operator's.
+        msgspec.ValidationError: the installed CRD does not match this version of the operator.
     """
     return msgspec.convert(resource.get("spec"), Spec)
 
 
 def names_of(resource: Json, spec: Spec) -> Names:
-    """Return the names of a resource's objects."""
+    """Return the names of the Kubernetes objects that belong to a resource."""
     metadata = resource["metadata"]
     return Names.of(metadata["name"], metadata["namespace"], spec.tls)
 
 
 async def with_answers(world: World, members: Members, http: httpx2.AsyncClient) -> World:
-    """Query the members, and add their answers to the world."""
+    """Query the members and add their responses to ``world``."""
     if world.record is None:
         return world
     bundle, ids = world.member_bundle, {each.name: each.member_id for each in world.claims}
@@ -277,7 +286,7 @@ async def with_answers(world: World, members: Members, http: httpx2.AsyncClient)
 
 
 async def _with_members(world: World, spec: Spec, members: Members) -> World:
-    """Add the information that only a member with a quorum can provide."""
+    """Add the member list, alarms and auth status, which are available only from a member that has a quorum."""
     answers, leader = world.answers, leader_of(verdict_of(world.answers.values()))
     reached = [
         name for name, each in answers.items() if leader_of(each.verdict) and not each.is_denied

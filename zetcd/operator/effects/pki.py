@@ -1,7 +1,7 @@
-"""Makes certificates, and reads the Secrets that hold them.
+"""Generates certificates and reads the Secrets in which they are stored.
 
-Clients and members have separate authorities, because every client certificate names a user, and a client must not
-be able to act as a member. Both authorities are created together and expire at the same second.
+Clients and members use separate certificate authorities, because a client certificate identifies a user and must not
+allow its holder to impersonate a member. The two CAs are created together and have exactly the same expiry time.
 """
 
 from __future__ import annotations
@@ -21,26 +21,26 @@ from zetcd.operator.rules.certificates import AUTHORITY_SECONDS, LEAF_SECONDS
 from zetcd.operator.spec import Json
 from zetcd.operator.world import Authority, Bundle
 
-#: The content of a Secret.
+#: The decoded contents of a Secret, keyed by file name.
 Files = dict[str, bytes]
 
-#: The client CA's files have the names that cert-manager's CA issuer expects.
+#: The client CA uses the file names expected by cert-manager's CA issuer.
 _PAIRS: Final = (("tls", "ca"), ("peer", "peer-ca"))
 _UNREADABLE: Final = (KeyError, ValueError)
 
 
 def files_of(secret: Json | None) -> Files:
-    """Return the content of a Secret; empty if there is none."""
+    """Return the decoded contents of a Secret, or an empty dictionary if the Secret does not exist."""
     return {key: base64.b64decode(value) for key, value in (secret or {}).get("data", {}).items()}
 
 
 def encoded(files: Files) -> Json:
-    """Return files as the ``data`` of a Secret."""
+    """Encode files for use in a Secret's ``data`` field."""
     return {key: base64.b64encode(value).decode() for key, value in files.items()}
 
 
 def authority_of(secret: Json | None) -> Authority | None:
-    """Return the authority in a Secret; None if it is missing or damaged."""
+    """Return the certificate authority stored in a Secret, or None if it is missing or invalid."""
     files = files_of(secret)
     with suppress(*_UNREADABLE):
         clients, _ = (_pair(files, leaf)[0] for leaf, _ in _PAIRS)
@@ -49,7 +49,7 @@ def authority_of(secret: Json | None) -> Authority | None:
 
 
 def bundle_of(secret: Json | None, *, is_of_members: bool) -> Bundle | None:
-    """Return the bundle in a Secret; None if it is missing or damaged."""
+    """Return the certificate bundle stored in a Secret, or None if it is missing or invalid."""
     files = files_of(secret)
     with suppress(*_UNREADABLE):
         if is_of_members:
@@ -67,7 +67,10 @@ def bundle_of(secret: Json | None, *, is_of_members: bool) -> Bundle | None:
 
 
 def provided_bundle(peer: Json | None, server: Json | None) -> Bundle | None:
-    """Return the bundle of user-provided certificates, or None if a Secret is unusable. Its CA has the id 0."""
+    """Return a bundle for the user-provided certificates, or None if either Secret is unusable.
+
+    The bundle's CA is always given the id 0.
+    """
     with suppress(*_UNREADABLE):
         leaves = [x509.load_pem_x509_certificate(files_of(e)["tls.crt"]) for e in (peer, server)]
         return Bundle(
@@ -81,11 +84,11 @@ def provided_bundle(peer: Json | None, server: Json | None) -> Bundle | None:
 
 
 def new_authority(names: Names, now: float, after: float) -> Files:
-    """Return the Secret of a new pair of authorities, which expires later than ``after``."""
+    """Generate new client and member CAs that expire later than ``after``, and return the files for their Secret."""
     files: Files = {}
     expires = max(now + AUTHORITY_SECONDS, after + 1)
     for leaf, purpose in (("tls", "clients"), ("peer", "members")):
-        # A new CA keeps the old one's name, so that the members' metrics show which of the two they have loaded.
+        # Reuse the old CA's name for the new CA, so that each member's metrics show which of the two it has loaded.
         name = f"zetcd {names.cluster} {purpose}"
         files |= _files(leaf, signing.new_authority(name, now, expires))
     return files
@@ -94,7 +97,7 @@ def new_authority(names: Names, now: float, after: float) -> Files:
 def new_bundle(
     order: WriteBundle, names: Names, authority: Files, members: Files, now: float
 ) -> Files:
-    """Return the files to update in a Secret. ``members`` contains the currently trusted authorities."""
+    """Return the files to update in a certificate Secret. The currently trusted CAs are read from ``members``."""
     is_of_members, files = order.secret == names.member_secret, {}
     for leaf, trust in _PAIRS if is_of_members else _PAIRS[:1]:
         issuer = _pair(authority, leaf)
@@ -111,7 +114,7 @@ def new_bundle(
         subject = Subject("root")
         if is_of_members:
             hosts = order.names if leaf == "tls" else (names.host("*"),)
-            # The members' common name matches no user, so that a server certificate cannot be used to log in.
+            # Use a common name that does not match any user, so that a server certificate cannot be used to log in.
             subject = Subject("zetcd member", hosts, is_client=leaf == "peer")
         issued = signing.issue(issuer, subject, signing.new_key(), now, now + LEAF_SECONDS)
         files |= _files(leaf, issued)

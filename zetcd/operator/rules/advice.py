@@ -1,4 +1,4 @@
-"""Messages that explain why a member is down, and which command to run."""
+"""Builds messages that explain why a member is down and suggest a command to run."""
 
 from __future__ import annotations
 
@@ -14,24 +14,24 @@ from zetcd.operator.world import Node, Pod
 
 
 def trouble_of(cluster: Cluster, replica: Replica) -> Step | None:
-    """Return what keeps a member from running, as far as Kubernetes knows it."""
+    """Return a step that explains why a member is not running, based on the information in Kubernetes."""
     name, pod = replica.name, replica.pod
     if pod is None or replica.counts:
         return None
     if since := replica.node.unreachable_since:
         after = parse_duration(cluster.spec.replace_after)
-        when = f"It will be replaced at {timestamp(int(since + after))}. " if after else ""
+        when = f"The member will be replaced at {timestamp(int(since + after))}. " if after else ""
         command = cluster.names.kubectl(f"annotate pod {name} zetcd.dev/replace=true")
-        text = f"the node of {name} is unreachable. {when}To replace it now: {command}"
+        text = f"the node hosting {name} is unreachable. {when}To replace the member now, run: {command}"
         return step(
             State.DEGRADED, text if cluster.leader else f"the node of {name} is unreachable"
         )
     if pod.obstacle:
-        # Provisioning a volume blocks the pod only briefly.
+        # Ignore short delays, since a pod is briefly blocked while its volume is being provisioned.
         is_lasting = cluster.has_lasted(pod, cluster.waits.settle)
         return step(State.STUCK, f"{name} cannot start: {pod.obstacle}") if is_lasting else None
     if pod.exit_code and not (pod.is_ready or replica.answers):
-        text = f"{name} exits with code {pod.exit_code}: {pod.error}"
+        text = f"{name} exited with code {pod.exit_code}: {pod.error}"
         return step(State.STUCK if needs_a_person(pod) else State.DEGRADED, text)
     return None
 
@@ -44,13 +44,13 @@ def if_unreachable(cluster: Cluster, pods: list[Pod]) -> str:
     where = ", ".join(f"{each.name} on {each.node}" for each in cut_off)
     command = cluster.names.kubectl(f"delete pod {' '.join(each.name for each in cut_off)} --force")
     return (
-        f"these members are unreachable, but may still be running: {where}. Only if their nodes are powered "
-        f"off, run: {command}"
+        f"the following members are unreachable but may still be running: {where}. Run this command only if "
+        f"their nodes are powered off: {command}"
     )
 
 
 def restore_command(cluster: Cluster, source: dict[str, str]) -> str:
-    """Return the command that requests a restore with an unused id."""
+    """Return a kubectl command that requests a restore, using a restore id that has not been used before."""
     used = {*cluster.record.restores, cluster.spec.restore.id if cluster.spec.restore else ""}
     ids = (f"restore-{number}" for number in range(1, len(used) + 2))
     order = {"id": next(each for each in ids if each not in used), "from": source}

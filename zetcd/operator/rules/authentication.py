@@ -1,4 +1,4 @@
-"""Enables authentication, and reports members that reject the operator's login."""
+"""Rules for enabling authentication and for reporting members that reject the operator's credentials."""
 
 from __future__ import annotations
 
@@ -7,21 +7,22 @@ from zetcd.operator.cluster import Cluster
 
 
 def enable_authentication(cluster: Cluster) -> Step | None:
-    """If authentication is disabled, set root's password from ``auth.rootPassword`` and enable it."""
+    """Enable authentication if it is disabled, setting the root password from ``auth.rootPassword``."""
     if not (cluster.leader and cluster.spec.auth and cluster.world.lacks_authentication):
         return None
     return step(State.UPDATING, "enable authentication", EnableAuth(cluster.via()))
 
 
 def denied(cluster: Cluster) -> Step | None:
-    """Report a rejected login, and explain which credentials the operator needs."""
+    """Report that a member rejected the operator's login, and explain which credentials are required."""
     refusing = next((each for each in cluster.replicas if each.answer.is_denied), None)
     if refusing is None:
         return None
-    advice = "Set spec.auth.rootPassword to a Secret with the password of root"
+    advice = "Set spec.auth.rootPassword to refer to a Secret that contains the root password"
     if auth := cluster.spec.auth:
         secret = auth.root_password
-        advice = f"Put the password of root into the key {secret.key} of the Secret {secret.name}"
+        advice = f"Store the root password under the key {secret.key} in the Secret {secret.name}"
     return notice(
-        State.STUCK, f"{refusing.name} refuses the operator: {refusing.answer.error}. {advice}"
+        State.STUCK,
+        f"{refusing.name} denied access to the operator: {refusing.answer.error}. {advice}",
     )

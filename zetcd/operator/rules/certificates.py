@@ -1,7 +1,8 @@
-"""Decides when certificates are issued. Members load changed files without a restart.
+"""Decides when to issue certificates. Members reload updated certificate files without restarting.
 
-A CA is rotated in three steps: trust both CAs, issue certificates from the new one, and trust only the new one. Each
-step waits until all members have loaded the previous step's files, and gives clients `Waits.overlap` to do the same.
+A CA is rotated in three steps: trust both CAs, issue certificates from the new CA, and stop trusting the old CA. Before
+moving to the next step, the operator waits until all members have loaded the updated files, and gives clients the
+`Waits.overlap` period to do the same.
 """
 
 from __future__ import annotations
@@ -15,32 +16,36 @@ from zetcd.operator.world import Authority, Bundle
 DAY: Final = 86_400
 LEAF_SECONDS: Final = 90 * DAY
 AUTHORITY_SECONDS: Final = 3650 * DAY
-#: A certificate is due for renewal with this much validity left. Below the next threshold, it is renewed without
-#: waiting.
+#: Certificates are renewed when their remaining validity drops below this threshold. Below `URGENT_SECONDS`, they are
+#: renewed without waiting for a new CA to be loaded.
 _RENEW_SECONDS: Final = 30 * DAY
 URGENT_SECONDS: Final = 7 * DAY
 _RENEW_AUTHORITY_SECONDS: Final = 365 * DAY
 
 
 def is_changing(cluster: Cluster) -> bool:
-    """Return whether a change of authority is under way."""
+    """Return whether a CA rotation is in progress."""
     bundle, authority = cluster.world.member_bundle, cluster.world.authority
     return bundle is not None and authority is not None and bundle.trusted != (authority.expires,)
 
 
 def renew(cluster: Cluster) -> Step | None:
-    """Write the first Secret that is missing or due for renewal, in the order authority, members, client."""
+    """Write the first Secret that is missing or due for renewal.
+
+    The CA Secret is checked first, followed by the member Secret and the client Secret.
+    """
     if cluster.spec.tls.mode != "Managed":
         return None
     authority, generation = cluster.world.authority, cluster.spec.tls.authority
-    # A lower number comes from an old manifest. Keep the higher one, so that it is not taken for a new request.
+    # A lower generation means that an old manifest was applied. Keep the higher value so that it is not later mistaken
+    # for a new rotation request.
     generation = max(generation, authority.generation if authority else 0)
     is_due = authority is not None and (
         authority.generation < generation
         or authority.expires - cluster.now < _RENEW_AUTHORITY_SECONDS
     )
     if authority is None or (is_due and not is_changing(cluster)):
-        return step(State.UPDATING, "make a certificate authority", NewAuthority(generation))
+        return step(State.UPDATING, "create a certificate authority", NewAuthority(generation))
     return _of_members(cluster, authority) or _of_client(cluster, authority)
 
 
@@ -54,22 +59,32 @@ def _of_members(cluster: Cluster, authority: Authority) -> Step | None:
         )
 
     if bundle is None:
-        return write("issue the members' certificates", (newest,), issues=True)
+        return write("issue the member certificates", (newest,), issues=True)
     if newest not in bundle.trusted:
-        return write("trust the new authority, too", (*bundle.trusted, newest), issues=False)
+        return write(
+            "add the new certificate authority to the trust bundle",
+            (*bundle.trusted, newest),
+            issues=False,
+        )
     left, is_loaded = bundle.expires - cluster.now, _is_loaded(cluster, bundle)
     if bundle.issuer != newest:
         if is_loaded or left < URGENT_SECONDS:
-            return write("issue certificates from the new authority", bundle.trusted, issues=True)
+            return write(
+                "issue certificates signed by the new certificate authority",
+                bundle.trusted,
+                issues=True,
+            )
     elif left < _RENEW_SECONDS or bundle.names != names:
-        return write("renew the members' certificates", bundle.trusted, issues=True)
+        return write("renew the member certificates", bundle.trusted, issues=True)
     elif len(bundle.trusted) > 1 and is_loaded:
-        return write("stop trusting the former authority", (newest,), issues=False)
+        return write(
+            "remove the old certificate authority from the trust bundle", (newest,), issues=False
+        )
     return None
 
 
 def _is_loaded(cluster: Cluster, bundle: Bundle) -> bool:
-    """Return whether all members use a bundle, and clients have had time to load it."""
+    """Return whether all members have loaded a certificate bundle and clients have had enough time to do so."""
     client, loaded = cluster.world.client_bundle, (bundle.expires, max(bundle.trusted))
     return (
         client is not None
@@ -98,7 +113,7 @@ def _of_client(cluster: Cluster, authority: Authority) -> Step | None:
 
 
 def refresh(cluster: Cluster) -> Step | None:
-    """Make the kubelets pass changed certificates on at once, instead of within a minute or two."""
+    """Make the kubelets propagate updated certificates to pods immediately, instead of after a minute or two."""
     bundle = cluster.world.member_bundle
     if bundle is None:
         return None

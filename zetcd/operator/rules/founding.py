@@ -1,4 +1,4 @@
-"""Prevents a new resource from hiding an earlier cluster's data on volumes or in the archive."""
+"""Prevents a new resource from silently ignoring an earlier cluster's volumes or archived data."""
 
 from __future__ import annotations
 
@@ -14,31 +14,37 @@ from zetcd.operator.world import Claim, Pod
 
 
 def earlier_claims(cluster: Cluster) -> list[Claim]:
-    """Return the claims left by an earlier resource of the same name, until this resource has its own cluster."""
+    """Return the claims left behind by an earlier resource with the same name.
+
+    The list is empty once the current resource has bootstrapped its own cluster.
+    """
     world = cluster.world
     claims = () if cluster.record.founded else world.claims
     return [each for each in claims if each.owner != world.uid and not each.is_lost]
 
 
 def earlier_volumes(cluster: Cluster) -> Step | None:
-    """Ask the user what to do with volumes that are not known to have the newest data."""
+    """Ask the user what to do with leftover volumes that might not contain the latest data."""
     earlier, name = earlier_claims(cluster), cluster.world.name
     if not earlier or cluster.restore is not None:
         return None
-    text, usable = f"volumes of an earlier {name} exist.", usable_volumes(cluster)
+    text, usable = f"found volumes from an earlier cluster named {name}.", usable_volumes(cluster)
     if usable:
         newest = max(usable, key=lambda each: max(map(_recency, usable[each])))
         if usable[newest][0].is_copy:
-            text += " They are copies, and lack later writes."
+            text += " They are copies, so any later writes are missing."
         elif all(each.superseded for each in usable[newest]):
-            text += " They are from before a restore."
-        text += f" To use them: {restore_command(cluster, {'volumes': newest})}"
+            text += " They predate a restore."
+        text += f" To reuse these volumes: {restore_command(cluster, {'volumes': newest})}"
     elif moved := [each.peer_url for each in earlier if each.is_moved(cluster.names)]:
-        text += f" They cannot run in this namespace or tls.mode, because one belongs to the member {moved[0]}."
+        text += (
+            " They cannot be used in this namespace or with this tls.mode, because one belongs to the member at "
+            f"{moved[0]}."
+        )
     if cluster.spec.backup:
-        text += f" To restore the archive: {restore_command(cluster, {})}"
+        text += f" To restore from the archive: {restore_command(cluster, {})}"
     drop = cluster.names.kubectl(f"delete pvc -l zetcd.dev/cluster={name}")
-    return step(State.STUCK, f"{text} To start empty: {drop}")
+    return step(State.STUCK, f"{text} To start with an empty cluster: {drop}")
 
 
 def _recency(claim: Claim) -> tuple[bool, float, float]:
@@ -46,9 +52,10 @@ def _recency(claim: Claim) -> tuple[bool, float, float]:
 
 
 def check_archive(cluster: Cluster) -> Step | None:
-    """Block a start that would ignore the archive's newest data, unless the spec explicitly acknowledges that data.
+    """Block a bootstrap that would ignore the latest archived data, unless the spec explicitly allows it.
 
-    A pod lists the archive, because the operator cannot mount a claim and may have no access to the bucket.
+    The archive is listed from a separate pod, because the operator cannot mount a claim and may not have access to the
+    bucket.
     """
     pod, backup, order = cluster.check, cluster.spec.backup, cluster.restore
     if backup is None or cluster.record.founded or (order and order.source.volumes):
@@ -64,7 +71,7 @@ def check_archive(cluster: Cluster) -> Step | None:
     if pod.is_terminating or not pod.is_finished:
         return _await(cluster, pod, backup)
     if pod.archived is None:
-        text = f"no cluster is bootstrapped until the archive {backup.to} can be read: {pod.error}"
+        text = f"the cluster will not be bootstrapped until the archive {backup.to} can be read: {pod.error}"
         is_due = cluster.has_lasted(pod, cluster.waits.settle)
         return _delete(pod) if is_due else step(State.STUCK, text)
     seeds = _seeds(cluster)
@@ -84,11 +91,17 @@ def _await(cluster: Cluster, pod: Pod, backup: Backup) -> Step:
         return step(State.STUCK, advice)
     if pod.obstacle and cluster.has_lasted(pod, cluster.waits.settle):
         return step(State.STUCK, f"{pod.name} cannot start: {pod.obstacle}")
-    return step(State.CREATING, f"check whether the archive {backup.to} has an earlier cluster")
+    return step(
+        State.CREATING,
+        f"check whether the archive {backup.to} contains data from an earlier cluster",
+    )
 
 
 def _seeds(cluster: Cluster) -> tuple[str, ...]:
-    """Return the ids of the clusters that this resource has begun to bootstrap. None has served clients."""
+    """Return the ids of the clusters that this resource has started to bootstrap.
+
+    None of these clusters has served clients.
+    """
     incarnation = cluster.record.incarnation
     members = (each.member for each in cluster.world.claims if each.incarnation == incarnation)
     ids = (int(cluster.founder_id(each, incarnation), 16) for each in members)
@@ -102,10 +115,11 @@ def _changed_last(found: dict[str, str]) -> str:
 
 
 def _is_newest(order: Restore | None, backup: Backup, found: dict[str, str]) -> bool:
-    """Return whether a restore is known to target the archive's newest data, so that it cannot be a stale request.
+    """Return whether a restore is known to target the latest archived data and therefore cannot be stale.
 
-    Even an archive's only cluster may be the result of this same restore, if the original cluster was removed from the
-    archive. Such a cluster has no time or revision from before the restore, but may have a mark of the same name.
+    Even if the archive contains only one cluster, an earlier run of this restore may have created that cluster, and the
+    original may have been removed since. Times and revisions from before the restore do not exist in such a cluster,
+    but a mark with the same name might.
     """
     if order is None or order.source.snapshot:
         return False
@@ -121,11 +135,18 @@ def _choices(cluster: Cluster, backup: Backup, found: dict[str, str]) -> str:
     order, last = cluster.restore, _changed_last(found)
     names = sorted(found, key=found.__getitem__, reverse=True)
     listed = ", ".join(f"{each} until {found[each] or 'an unknown time'}" for each in names)
-    text = f"the archive {backup.to} has data of an earlier cluster: {listed}."
+    text = f"the archive {backup.to} contains data from an earlier cluster: {listed}."
     if order is not None:
         text = f"restore {order.id} may be an outdated request, and {text}"
     if last:
-        text += f" To restore the newest: {restore_command(cluster, {'cluster': last})}"
-    # Do not suggest changing backup.to for a restore, which by default would then read the new archive.
-    way = "carry it out: write" if order else "start empty: write another backup.to, or"
+        text += (
+            f" To restore the most recent cluster: {restore_command(cluster, {'cluster': last})}"
+        )
+    # If a restore was requested, do not suggest changing backup.to, because the restore would then read from the new
+    # archive by default.
+    way = (
+        "run the requested restore anyway, set"
+        if order
+        else "start with an empty cluster, change backup.to or set"
+    )
     return f"{text} To {way} spec.foundBeside: {json.dumps(names)}"

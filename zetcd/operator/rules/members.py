@@ -1,7 +1,8 @@
-"""Changes the members, one at a time: refill, replace, grow, shrink and update.
+"""Rules that refill, replace, add, remove and update members, one member at a time.
 
-To *refill* is to give a member an empty volume under its old name and id; zetcd copies the data. That is safe only
-when its old pod has ended. To *replace* is to remove it and add one with a new name, which is safe in any case.
+*Refilling* a member gives it an empty volume but preserves its name and id, and zetcd then copies the data to it.
+Refilling is safe only after the old pod has terminated. *Replacing* a member removes it and adds a new member under a
+different name, which is always safe.
 """
 
 from __future__ import annotations
@@ -34,18 +35,18 @@ from zetcd.operator.rules.authentication import denied
 from zetcd.operator.rules.diagnosis import corruption_of, damage_of, death_of
 from zetcd.operator.rules.rollout import before_restart, during_repair
 
-# --- lost members ---------------------------------------------------------------------------------
+# --- failed members -------------------------------------------------------------------------------
 
 
 def retire_removed(cluster: Cluster) -> Step | None:
-    """Retire the volume of a member that the cluster no longer lists, regardless of who removed the member."""
+    """Retire the volume of a member that has been removed from the cluster, regardless of who removed it."""
     for each in cluster.replicas:
         if each.claim is None:
             continue
         listed_id = f"{each.listed.id:x}" if each.listed else ""
         is_removed = each.claim.member_id not in ("", listed_id)
         if is_removed or (each.claim.is_lost and each.listed is None):
-            text = f"{each.name} is no longer a member: keep its volume as evidence"
+            text = f"{each.name} is no longer a member; retaining its volume for inspection"
             return step(cluster.activity or State.SCALING, text, cluster.retire(each.claim))
     return None
 
@@ -68,23 +69,30 @@ def refill(cluster: Cluster) -> Step | None:
 
 
 def _give_up_volume(cluster: Cluster, replica: Replica, damage: str) -> Step:
-    """Stop the member before retiring its volume, so that it can still be restarted if the quorum needs it."""
+    """Stop a member before retiring its volume, so that it can still be restarted if needed for quorum."""
     name, pod, claim = replica.name, replica.pod, replica.claim
     if not cluster.can_stop(replica):
         if _is_corrupt_one_of_two(cluster, replica):
             return _remove(cluster, replica, State.REPLACING, damage)
-        return notice(State.DEGRADED, f"refill {name} when the others can spare it: {damage}")
+        return notice(
+            State.DEGRADED, f"{name} will be refilled once it can be stopped safely: {damage}"
+        )
     if claim is not None and (pod is None or not pod.is_running):
         return step(State.REPLACING, f"retire {claim.name}: {damage}", cluster.retire(claim))
     if pod is None or pod.is_terminating:
-        return notice(State.REPLACING, f"refill {name} when its old pod has ended")
-    return step(State.REPLACING, f"stop {name} to refill it: {damage}", EvictPod(pod))
+        return notice(
+            State.REPLACING, f"waiting for the old pod to terminate before refilling {name}"
+        )
+    return step(
+        State.REPLACING, f"stop {name} to refill it on an empty volume: {damage}", EvictPod(pod)
+    )
 
 
 def _is_corrupt_one_of_two(cluster: Cluster, replica: Replica) -> bool:
-    """Return whether to remove a corrupt member of a two-member cluster.
+    """Return whether a member is the corrupt one in a two-member cluster and should be removed.
 
-    It cannot be stopped, and might otherwise copy its data to a third member.
+    The corrupt member cannot be stopped without losing quorum, and if it remained in the cluster, it might copy its
+    data to a third member.
     """
     others = [each for each in cluster.voters if each is not replica]
     if len(others) != 1 or damage_of(cluster, others[0]):
@@ -93,7 +101,7 @@ def _is_corrupt_one_of_two(cluster: Cluster, replica: Replica) -> bool:
 
 
 def replace_dead(cluster: Cluster) -> Step | None:
-    """Remove a voter that will not come back. `grow` then adds its successor."""
+    """Remove a voter that has failed permanently. `grow` then adds a replacement."""
     voters = [each for each in cluster.health.values() if not each.is_learner]
     for each in cluster.voters:
         assert each.health is not None
@@ -112,17 +120,20 @@ def _remove(cluster: Cluster, replica: Replica, state: State, why: str) -> Step:
     return step(state, f"remove {replica.name}: {why}", *unlabel, remove)
 
 
-# --- growing and shrinking ------------------------------------------------------------------------
+# --- scaling up and down --------------------------------------------------------------------------
 
 
 def _lacks_a_voter(cluster: Cluster) -> bool:
-    """Return whether to add a member. A running member's successor is added before that member leaves."""
+    """Return whether a member should be added.
+
+    When a running member is being replaced, the new member is added before the old one is removed.
+    """
     voters, wanted = len(cluster.voters), cluster.spec.replicas
     return voters < wanted or (voters == wanted and any(map(cluster.is_leaving, cluster.voters)))
 
 
 def finish_joining(cluster: Cluster) -> Step | None:
-    """Take a new member from an empty volume to its promotion, or abandon it."""
+    """Move a joining member one step closer to becoming a voter, or abandon the join."""
     state = cluster.activity or State.SCALING
     for each in cluster.replicas:
         if each.claim and each.listed and not each.claim.member_id:
@@ -130,13 +141,15 @@ def finish_joining(cluster: Cluster) -> Step | None:
         if each.is_voter:
             continue
         why = damage_of(cluster, each) or death_of(cluster, each)
-        why = why or ("" if _lacks_a_voter(cluster) else "it is not needed any more")
+        why = why or ("" if _lacks_a_voter(cluster) else "it is no longer needed")
         if each.listed is None:
             assert each.claim is not None
             if why:
-                return step(state, f"give up {each.name}: {why}", cluster.retire(each.claim))
+                return step(state, f"abandon {each.name}: {why}", cluster.retire(each.claim))
             if not cluster.can_add:
-                return notice(state, f"add {each.name} when all members are ready and vote")
+                return notice(
+                    state, f"{each.name} will be added once all members are ready and can vote"
+                )
             return step(
                 state, f"add {each.name} as a learner", AddLearner(cluster.via(), each.name)
             )
@@ -146,25 +159,31 @@ def finish_joining(cluster: Cluster) -> Step | None:
             return step(state, f"promote {each.name}", Promote(cluster.via(), each.listed.id))
         if each.pod is not None and not each.pod.is_running:
             obstacle = f": {each.pod.obstacle}" if each.pod.obstacle else ""
-            return step(state, f"wait for {each.name} to start{obstacle}")
-        lag = f": {each.health.lag} entries to go" if each.health and each.health.lag else ""
-        return step(state, f"promote {each.name} when it has caught up{lag}")
+            return step(state, f"waiting for {each.name} to start{obstacle}")
+        lag = f": {each.health.lag} entries behind" if each.health and each.health.lag else ""
+        return step(state, f"waiting for {each.name} to catch up before promoting it{lag}")
     return None
 
 
 def grow(cluster: Cluster) -> Step | None:
-    """Create the volume of one more member."""
+    """Create the volume for an additional member."""
     if not _lacks_a_voter(cluster) or cluster.replicas != cluster.voters:
         return None
     state = cluster.activity or State.SCALING
     if not cluster.can_add:
-        return notice(state, "add a member when all others are ready and vote")
+        return notice(
+            state, "a member will be added once all existing members are ready and can vote"
+        )
     create = cluster.new_claim()
-    return step(state, f"create the volume of {create.claim.member}", create)
+    return step(state, f"create a volume for {create.claim.member}", create)
 
 
 def shrink(cluster: Cluster) -> Step | None:
-    """Remove one voter. Prefer one that is down or damaged, then one due to leave, then one in the fullest zone."""
+    """Remove one voter if there are too many.
+
+    A voter that is down or damaged is chosen first, then one that is due to leave, then one in the zone with the most
+    voters.
+    """
     if len(cluster.voters) <= cluster.spec.replicas:
         return None
     zones = Counter(each.node.zone for each in cluster.voters)
@@ -182,8 +201,10 @@ def shrink(cluster: Cluster) -> Step | None:
     )
     state = cluster.activity or State.SCALING
     if not cluster.can_remove(chosen):
-        return step(state, f"remove {chosen.name} when the others have settled")
-    why = "it has a successor" if cluster.is_leaving(chosen) else "there are too many members"
+        return step(
+            state, f"waiting for the other members to stabilize before removing {chosen.name}"
+        )
+    why = "it has been replaced" if cluster.is_leaving(chosen) else "there are too many members"
     return _remove(cluster, chosen, state, why)
 
 
@@ -202,10 +223,11 @@ def _its_turn(cluster: Cluster, replica: Replica) -> list[Action]:
 
 
 def update_broken(cluster: Cluster) -> Step | None:
-    """Give the new template to a member that does not work with its old one. This needs no quorum."""
+    """Apply the new template to a member that is failing with the old one. This does not require a quorum."""
     outdated = _outdated(cluster)
     updated = [each for each in cluster.replicas if each not in outdated and each.claim]
-    # The new template is unproven, so continue the rollout only while the pods that already use it are running.
+    # The new template is not known to work yet, so continue the rollout only if the pods that already use it are
+    # running.
     is_on_trial = cluster.template != cluster.record.applied
     if is_on_trial and not all(
         each.pod and each.pod.is_running for each in updated if not each.is_node_down
@@ -224,14 +246,13 @@ def update_broken(cluster: Cluster) -> Step | None:
 
 
 def _why(cluster: Cluster) -> str:
-    return (
-        f". For the next step: {cluster.names.kubectl(f'exec {cluster.via()} -- zetcdctl status')}"
-    )
+    return f". To see what to do next, run: {cluster.names.kubectl(f'exec {cluster.via()} -- zetcdctl status')}"
 
 
 def _await_others(cluster: Cluster, chosen: Replica | None) -> Step | None:
     for each in cluster.replicas:
-        # The template may be what locks the operator out, so it must not reach the other members.
+        # The new template may be the reason that the operator is denied access, so do not roll it out to the other
+        # members.
         if each.answer.is_denied and each not in _outdated(cluster):
             return denied(cluster)
         is_next = each is chosen and each.pod is not None and not each.pod.is_terminating
@@ -240,12 +261,12 @@ def _await_others(cluster: Cluster, chosen: Replica | None) -> Step | None:
                 return notice(
                     State.STUCK, f"the update has stopped: {each.name} is not ready{_why(cluster)}"
                 )
-            return notice(State.UPDATING, f"continue the update when {each.name} has settled")
+            return notice(State.UPDATING, f"the update will continue once {each.name} is stable")
     return None
 
 
 def update(cluster: Cluster) -> Step | None:
-    """Restart one member with the new template, the leader last."""
+    """Restart one member with the new template. The leader is restarted last."""
     record, outdated = cluster.record, _outdated(cluster)
     if not outdated and record.applied == cluster.template:
         return None
@@ -263,14 +284,15 @@ def update(cluster: Cluster) -> Step | None:
     is_corrupt = any(each.alarm is AlarmType.CORRUPT for each in cluster.world.alarms)
     if is_corrupt or chosen.claim is None or not (is_alone or cluster.can_stop(chosen)):
         return notice(
-            State.UPDATING, f"restart {chosen.name} when the others can spare it{_why(cluster)}"
+            State.UPDATING,
+            f"{chosen.name} will be restarted once it can be stopped safely{_why(cluster)}",
         )
-    # The first restart with a new version: record the revision before the upgrade.
+    # If this is the first member to restart with a new version, record the pre-upgrade revision.
     begins_upgrade = (
         cluster.template.version != record.applied.version and outdated == cluster.replicas
     )
     revision = max(each.answer.revision for each in cluster.replicas)
     note = [cluster.save(upgrade_revision=revision)] if begins_upgrade else []
-    pause = "; clients must wait, because it is the only member" if is_alone else ""
+    pause = "; clients will have to wait because it is the only member" if is_alone else ""
     text = f"restart {chosen.name} with the new spec{pause}"
     return step(State.UPDATING, text, *note, *_its_turn(cluster, chosen), EvictPod(chosen.pod))

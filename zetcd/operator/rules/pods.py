@@ -1,4 +1,4 @@
-"""Decides which pods exist: the seed, one for each volume in use, and no others."""
+"""Rules that run the bootstrap pod and one pod per volume in use, and stop all other member pods."""
 
 from __future__ import annotations
 
@@ -34,9 +34,11 @@ def stop_strays(cluster: Cluster) -> Step | None:
 
 
 def _may_vote(cluster: Cluster, pod: Pod) -> bool:
-    """Return whether the quorum may need a pod, even if its claim was force-deleted or retired while it started.
+    """Return whether a pod may be needed for quorum.
 
-    `refill` stops it when the others can spare it.
+    A pod may be needed even if its claim was force-deleted, or was retired while the pod was starting.
+
+    `refill` stops such a pod once the cluster can run without it.
     """
     is_listed = any(each.name == pod.name and each.listed for each in cluster.replicas)
     is_current = cluster.record.founded and pod.incarnation == cluster.record.incarnation
@@ -44,15 +46,18 @@ def _may_vote(cluster: Cluster, pod: Pod) -> bool:
 
 
 def hibernate(cluster: Cluster) -> Step | None:
-    """Stop all members. Each sidecar stops after its member, and archives the last writes first."""
+    """Stop all members. Each sidecar waits for its member to stop, archives the final writes and then exits."""
     if not cluster.spec.hibernated:
         return None
-    text = "the volumes are kept: set spec.hibernated to false to start the members"
+    text = "the volumes have been retained; set spec.hibernated to false to start the members"
     return stop_all(cluster, State.HIBERNATED, cluster.world.pods) or step(State.HIBERNATED, text)
 
 
 def await_former_pods(cluster: Cluster) -> Step | None:
-    """Wait until no member of another incarnation can be running, so that clients never write to two histories."""
+    """Wait until the members of all other incarnations are known to have stopped.
+
+    This prevents clients from writing to two different cluster histories.
+    """
     if earlier_claims(cluster):
         return None
     incarnation = cluster.record.incarnation
@@ -61,56 +66,69 @@ def await_former_pods(cluster: Cluster) -> Step | None:
 
 
 def stop_all(cluster: Cluster, state: State, pods: Iterable[Pod]) -> Step | None:
-    """Return the step that deletes these pods or waits for them to terminate; None if there are none."""
+    """Return a step that deletes the pods or waits for them to terminate, or None if there are no pods."""
     pods = list(pods)
     if living := [each for each in pods if not each.is_terminating]:
         return step(state, f"stop {_listed(living)}", *map(DeletePod, living))
     if advice := if_unreachable(cluster, pods):
         return step(State.STUCK, advice)
-    return step(state, f"wait for {_listed(pods)} to terminate") if pods else None
+    return step(state, f"waiting for {_listed(pods)} to terminate") if pods else None
 
 
 def seed(cluster: Cluster) -> Step | None:
-    """Bootstrap the cluster with one member. The Service routes to it only after the bootstrap is recorded."""
+    """Bootstrap a single-member cluster.
+
+    The Service does not route traffic to the member until the bootstrap has been recorded.
+    """
     if cluster.record.founded:
         return None
     if cluster.restore is not None:
-        return step(State.RESTORING, "wait for the restore")
+        return step(State.RESTORING, "waiting for the restore to finish")
     if (order := cluster.spec.restore) is not None:
-        text = f"restore {order.id} is skipped: it may be an outdated request"
-        return step(State.STUCK, f"{text}. Write it with a new id, or remove it to start empty")
+        text = f"restore {order.id} was skipped because it may be an outdated request"
+        return step(
+            State.STUCK,
+            f"{text}. Give it a new id to run it, or remove it to start with an empty cluster",
+        )
     if not cluster.replicas:
         return _seed_volume(cluster)
     first = cluster.replicas[0]
     if cluster.leader and cluster.world.lacks_authentication:
-        return step(State.CREATING, "serve clients once authentication is enabled")
+        return step(
+            State.CREATING, "waiting for authentication to be enabled before serving clients"
+        )
     if cluster.leader:
         return step(
             State.CREATING,
             f"{first.name} has bootstrapped the cluster",
             cluster.save(founded=True, activity="Creating"),
         )
-    assert first.claim is not None, "without a member list, each replica has a claim"
+    assert first.claim is not None, "every replica must have a claim when there is no member list"
     if first.claim.is_lost or first.is_node_down or never_comes_up(cluster, first):
-        return step(State.CREATING, f"give up {first.name}", cluster.retire(first.claim))
+        return step(State.CREATING, f"abandon {first.name}", cluster.retire(first.claim))
     if cluster.record.applied != cluster.template:
         return step(State.CREATING, "", cluster.save(applied=cluster.template))
     if first.pod is None:
         start = CreatePod(first.claim, cluster.template, join=())
-        return step(State.CREATING, f"start {first.name}, which bootstraps the cluster", start)
+        return step(State.CREATING, f"start {first.name} to bootstrap the cluster", start)
     if first.pod.template != cluster.template.digest:
         return stop_all(cluster, State.CREATING, [first.pod])
-    return trouble_of(cluster, first) or step(State.CREATING, f"wait for {first.name} to lead")
+    return trouble_of(cluster, first) or step(
+        State.CREATING, f"waiting for {first.name} to become the leader"
+    )
 
 
 def _seed_volume(cluster: Cluster) -> Step:
     name = f"{cluster.world.name}-{cluster.next_number}"
     create = cluster.new_claim(name, cluster.founder_id(name, cluster.record.incarnation))
-    return step(State.CREATING, f"create the volume of {name}", create)
+    return step(State.CREATING, f"create a volume for {name}", create)
 
 
 def start_pods(cluster: Cluster) -> Step | None:
-    """Start all members that have a volume but no pod. They start together, because the quorum may need them."""
+    """Start every member that has a volume but no pod.
+
+    The members are started at the same time because all of them may be needed for quorum.
+    """
     everyone = tuple(each.name for each in cluster.replicas)
     starts = [
         CreatePod(

@@ -1,4 +1,4 @@
-"""Decides which spec applies, reconstructs a missing record, and keeps the record up to date."""
+"""Determines which spec is in effect, and maintains the operator's record, rebuilding it if it is missing."""
 
 from __future__ import annotations
 
@@ -20,20 +20,21 @@ from zetcd.operator.spec import Restore, digest_of, release_of, version_conflict
 from zetcd.operator.world import Record, SpecRefusal, World
 
 drop_annotation: Final = operator_record.drop_annotation
-#: The oldest supported release. Earlier releases report no health verdict.
+#: The oldest supported release. Earlier releases do not report a health verdict.
 _OLDEST_RELEASE: Final = (0, 3)
 
 
 def refusal_of(world: World) -> SpecRefusal | None:
-    """Return why the spec is refused; None if it is accepted."""
+    """Return the reason for rejecting the spec, or None if the spec is acceptable."""
     version, record = world.spec.version, recalled(world)
     if record is not None and world.spec == record.accepted:
         return None
     if release_of(version) < _OLDEST_RELEASE:
         return SpecRefusal(
-            "VersionNotSupported", f"version {version} is too old: write 0.3.0 or later"
+            "VersionNotSupported", f"version {version} is too old; use 0.3.0 or later"
         )
-    # A pod that cannot start has changed no data, so a mistyped version can be corrected.
+    # Ignore pods that cannot start, because they have not changed any data. This allows a mistyped version to be
+    # corrected.
     others = {each.version for each in world.pods if each.is_running and not each.restore}
     if in_use := record or claim_in_use(world):
         claims = (e for e in world.claims if e.incarnation == in_use.incarnation)
@@ -45,27 +46,31 @@ def refusal_of(world: World) -> SpecRefusal | None:
 
 
 def accepted(world: World, refusal: SpecRefusal | None) -> Record | None:
-    """Return the record with the spec that is in effect, or None if no spec has ever been accepted."""
+    """Return the record, updated with the effective spec, or None if no spec has ever been accepted."""
     record = recalled(world)
     if refusal is not None or (record is not None and world.spec.paused):
         return record
     record = record or _first_record(world)
     old, new = record.accepted.restore, world.spec.restore
     if old and new and not record.founded and old.id not in (new.id, *record.restores):
-        # The restore may have been skipped as stale, and must not run when its manifest is applied again.
+        # The previous restore may have been skipped as stale. Make sure that it does not run if its manifest is
+        # reapplied.
         record = replace(record, restores=(old.id, *record.restores), skipped=old.id)
     return replace(record, accepted=world.spec)
 
 
 def recalled(world: World) -> Record | None:
-    """Return the stored record. Fall back to the 0.3.0 operator's record, unless the volumes show that it is stale."""
+    """Return the stored record.
+
+    If there is none, use the record written by the 0.3.0 operator, unless the volumes show that it is stale.
+    """
     if world.record is not None or world.annotation is None:
         return world.record
     return operator_record.from_annotation(world, world.annotation, _from_volumes(world))
 
 
 def _from_volumes(world: World) -> Record:
-    """Reconstruct the record from the claims and pods."""
+    """Reconstruct the operator's record from the existing claims and pods."""
     first, in_use = digest_of(world.uid.encode()), claim_in_use(world)
     template = wanted_template(world, world.spec, in_use.incarnation if in_use else first, None)
     record = Record(world.uid, first, world.spec, template, restores=used_ids(world.claims))
@@ -78,12 +83,14 @@ def _from_volumes(world: World) -> Record:
             survivor=survivor_in(world, in_use.incarnation),
         )
     own = [each for each in world.claims if each.owner == world.uid]
-    # A cluster must already be bootstrapped if its Service has a pod, or if a volume is waiting for a member id.
+    # If the Service routes to a pod or a volume is waiting for a member id, the cluster must have been bootstrapped
+    # already.
     grown = {e.incarnation for e in own if not e.member_id} | {
         e.incarnation for e in world.pods if e.is_voter
     }
     if first in grown or any(each.served for each in own):
-        # The cluster's volumes are lost. Choose an unused incarnation name, so that older volumes are not started.
+        # The cluster's volumes have been lost. Choose an unused incarnation name so that no member is started on an
+        # older volume.
         lost = digest_of(" ".join([world.uid, *sorted(each.uid for each in own)]).encode())
         is_former = any(each.superseded for each in own)
         return replace(record, incarnation=lost if is_former else first, founded=True)
@@ -95,7 +102,7 @@ def _first_record(world: World) -> Record:
     record, order = _from_volumes(world), world.spec.restore
     if order is None or order.id in record.restores or _is_new(world, order):
         return record
-    # Running the restore a second time would undo all writes since the first.
+    # Running the restore again would discard everything that has been written since it first ran.
     has_run = any(
         e.member_id and e.incarnation == incarnation_of(e.owner, order) for e in world.claims
     )
@@ -106,32 +113,33 @@ def _first_record(world: World) -> Record:
 
 
 def _is_new(world: World, order: Restore) -> bool:
-    """Return whether to run a restore that was in the spec from the start, and is not recorded on any claim."""
+    """Return whether to run a restore that is in the initial spec but is not recorded on any claim."""
     if order.source.survivor:
-        return False  # No member has started yet, so nothing shows that the quorum is lost.
+        return False  # No member has started yet, so there is no evidence of quorum loss.
     claims = [each for each in world.claims if each.has_data and not each.superseded]
     if order.source.volumes in {each.incarnation for each in claims}:
         return True
-    # The 0.3.0 operator did not record restores on its claims.
+    # Version 0.3.0 of the operator did not record restore ids on the claims.
     return any(each.served for each in claims) or all(each.peer_url for each in claims)
 
 
 def skipped_restore(cluster: Cluster) -> Step | None:
-    """Report that the restore in the spec is skipped."""
+    """Report that the restore requested in the spec was skipped."""
     order = cluster.spec.restore
     if order is None or order.id != cluster.record.skipped:
         return None
-    text = f"restore {order.id} is skipped: it was set when the resource was created, and may be an outdated request"
-    advice = (
-        "Remove spec.restore to keep the present data, or give it a new id to replace that data"
+    text = (
+        f"restore {order.id} was skipped because it was already set when the resource was created and may be an "
+        "outdated request"
     )
+    advice = "Remove spec.restore to keep the current data, or give the restore a new id to replace the data"
     return notice(State.STUCK, f"{text}. {advice}")
 
 
 def remember(cluster: Cluster) -> Step | None:
-    """Record the used member numbers and ids, and the cluster's id in its archive.
+    """Record the member numbers and restore ids used so far, and the id that the cluster is archived under.
 
-    A finished activity is cleared from the record.
+    Also clear the recorded activity, such as creating or restoring, if it has finished.
     """
     record, verdict = cluster.record, cluster.verdict
     is_complete = cluster.is_whole and len(cluster.voters) == cluster.spec.replicas

@@ -1,7 +1,8 @@
-"""Carries out ``spec.restore``: from an archive, a snapshot, kept volumes or a surviving member.
+"""Implements ``spec.restore`` from an archive, a snapshot, retained volumes or a surviving member.
 
-An archive or snapshot is first restored into a new volume while the old members still serve, so a failed restore causes
-no downtime. One write of the record then switches to the new incarnation, and the rules for pods do the rest.
+An archive or snapshot is first restored to a new volume while the old members continue to serve clients, so a failed
+restore causes no downtime. A single update to the operator's record then switches to the new incarnation, and the pod
+rules do the rest.
 """
 
 from __future__ import annotations
@@ -40,7 +41,7 @@ _FIELDS: Final = {
 
 
 def restore(cluster: Cluster) -> Step | None:
-    """Prepare the restore that is asked for, and switch to it."""
+    """Prepare the requested restore, then switch the cluster to the restored data."""
     order, job, record = cluster.restore, cluster.job, cluster.record
     wanted = order.id if order else record.restores[-1] if record.survivor else ""
     if job is not None and job.restore != wanted and not job.is_terminating:
@@ -74,19 +75,19 @@ def _switch(cluster: Cluster, order: Restore, text: str, claims: list[Claim]) ->
     if cluster.record.founded and cluster.replicas:
         revision = max(each.answer.revision for each in cluster.replicas)
         reached = f" at revision {revision} or later" if revision else ""
-        text += f". The present data stays{reached} on the volumes {cluster.record.incarnation}"
+        text += f". The current data will be retained{reached} in volume set {cluster.record.incarnation}"
     return step(State.RESTORING, text, switch)
 
 
 def _take_volumes(cluster: Cluster, order: Restore) -> Step:
     kept = usable_volumes(cluster)
     if order.source.volumes not in kept:
-        text = f"there are no volumes {order.source.volumes}; there are: {', '.join(sorted(kept)) or 'none'}"
+        text = f"volume set {order.source.volumes} was not found; available sets: {', '.join(sorted(kept)) or 'none'}"
         return notice(State.STUCK, f"restore {order.id}: {text}")
     claims = kept[order.source.volumes]
     if text := version_conflict(cluster.spec.version, (each.version for each in claims)):
         return notice(State.STUCK, f"restore {order.id}: {text}")
-    return _switch(cluster, order, f"continue with the volumes {order.source.volumes}", claims)
+    return _switch(cluster, order, f"switch to volume set {order.source.volumes}", claims)
 
 
 def _restore_into_new_volume(cluster: Cluster, order: Restore) -> Step:
@@ -99,22 +100,22 @@ def _restore_into_new_volume(cluster: Cluster, order: Restore) -> Step:
         create = cluster.new_claim(incarnation=incarnation)
         return step(State.RESTORING, f"create a volume for restore {order.id}", create)
     if claim.member_id:
-        return _switch(cluster, order, f"continue from restore {order.id}", [claim])
+        return _switch(cluster, order, f"switch to the data from restore {order.id}", [claim])
     if job is None:
         start = CreateJob(
             claim, cluster.template, _with_own_archive(cluster, order), _bump(cluster, order)
         )
-        return step(State.RESTORING, f"restore {order.id} into {claim.name}", start)
+        return step(State.RESTORING, f"run restore {order.id} on volume {claim.name}", start)
     if job.is_terminating or not job.is_finished or job.exit_code != 0:
         return _of_job(cluster, job)
     mark = MarkClaim(claim, {"member_id": cluster.founder_id(claim.member, incarnation)})
-    return step(State.RESTORING, job.error or f"restore {order.id} is prepared", mark)
+    return step(State.RESTORING, job.error or f"restore {order.id} has been prepared", mark)
 
 
 def _bump(cluster: Cluster, order: Restore) -> int:
-    """Return a revision bump that exceeds the current revision.
+    """Return the amount to add to the restored revision so that it exceeds the current revision.
 
-    The job can look that revision up itself only when it restores from the cluster's own archive.
+    The restore job can determine the current revision by itself only when restoring from the cluster's own archive.
     """
     is_foreign = order.source.snapshot or order.source.archive
     revisions = [each.answer.revision for each in cluster.replicas if is_foreign]
@@ -138,24 +139,22 @@ def _with_own_archive(cluster: Cluster, order: Restore) -> Restore:
 
 
 def _of_job(cluster: Cluster, job: Pod) -> Step:
-    """Describe a job that has not succeeded."""
+    """Report the status of a restore job that has failed or has not finished yet."""
     if job.is_finished and not job.is_terminating:
         again = cluster.names.kubectl(f"delete pod {job.name}")
-        text = f"Write another spec.restore with a new id, remove it, or try again: {again}"
-        return notice(
-            State.STUCK, f"restore {job.restore} has failed: {_in_fields(job.error)}. {text}"
-        )
+        text = f"Either change spec.restore and give it a new id, or remove it. To retry the same restore: {again}"
+        return notice(State.STUCK, f"restore {job.restore} failed: {_in_fields(job.error)}. {text}")
     if advice := if_unreachable(cluster, [job]):
         return notice(State.STUCK, advice)
     if job.obstacle and cluster.has_lasted(job, cluster.waits.settle):
-        text = "To try with a new volume, write spec.restore with a new id"
+        text = "To retry on a new volume, give spec.restore a new id"
         return notice(State.STUCK, f"restore {job.restore} cannot start: {job.obstacle}. {text}")
     logs = cluster.names.kubectl(f"logs {job.name}")
-    return notice(State.RESTORING, f"restore {job.restore} runs: {logs}")
+    return notice(State.RESTORING, f"restore {job.restore} is running. To see its progress: {logs}")
 
 
 def _in_fields(error: str) -> str:
-    """Rewrite a job's error to name the fields of ``spec.restore`` instead of command-line flags."""
+    """Replace the command-line flags in a job's error message with the matching ``spec.restore`` fields."""
     for flag, field in _FIELDS.items():
         error = error.replace(flag, field)
     return error.rstrip(".")
@@ -164,29 +163,34 @@ def _in_fields(error: str) -> str:
 def _choose_survivor(cluster: Cluster, order: Restore) -> Step:
     name = order.source.survivor
     if leader_of(cluster.verdict):
-        # Mark the id as used. Otherwise the restore would run during some later election.
-        text = f"restore {order.id} is skipped: the cluster has a quorum"
+        # Mark the restore id as used. Otherwise, the restore would run during a later election, while there is no
+        # leader.
+        text = f"restore {order.id} was skipped because the cluster has a quorum"
         return step(State.RESTORING, text, _done(cluster, order))
     names = [each.name for each in usable_survivors(cluster)]
     if name not in names:
-        text = f"{name} has no usable data; the survivors are: {', '.join(names) or 'none'}"
+        text = f"{name} has no usable data; available survivors: {', '.join(names) or 'none'}"
         return notice(State.STUCK, f"restore {order.id}: {text}")
     return step(
         State.RESTORING,
-        f"continue from {name} alone",
+        f"recover the cluster with {name} as its only member",
         _done(cluster, order, survivor=name, activity="Restoring"),
     )
 
 
 def force_survivor(cluster: Cluster) -> Step | None:
-    """Stop all members, force a single-member cluster from the survivor, and retire the other volumes."""
+    """Recover the cluster with the survivor as its only member.
+
+    All members are stopped first, and the other members' volumes are retired.
+    """
     record, job = cluster.record, cluster.job
     if not record.survivor:
         return None
     claim = next((e.claim for e in cluster.replicas if e.name == record.survivor), None)
     if claim is None or claim.is_lost:
-        # The job may have run. The others then continue without that member, as after any loss of a volume.
-        text = f"the volume of {record.survivor} is deleted"
+        # The restore job may already have run. In that case, the other members continue without the survivor, as they
+        # would after any volume loss.
+        text = f"the volume for {record.survivor} has been deleted"
         return stop_all(cluster, State.RESTORING, [job] if job else []) or step(
             State.RESTORING, text, cluster.save(survivor="")
         )
@@ -201,8 +205,8 @@ def force_survivor(cluster: Cluster) -> Step | None:
         return replace(_of_job(cluster, job), is_notice=False)
     if job.exit_code != 0:
         if cluster.spec.restore is None:
-            return step(State.RESTORING, "the restore was withdrawn", cluster.save(survivor=""))
+            return step(State.RESTORING, "the restore was canceled", cluster.save(survivor=""))
         return replace(_of_job(cluster, job), is_notice=False)
     others = [cluster.retire(e.claim) for e in cluster.replicas if e.claim and e.claim != claim]
-    text = f"{record.survivor} is the only member"
+    text = f"{record.survivor} is now the only member"
     return step(State.RESTORING, text, *others, cluster.save(survivor=""))

@@ -1,4 +1,4 @@
-"""Decides what an update waits for beyond readiness: repairs, the first scrub, and the formats of the data."""
+"""Rules that delay an update because of repairs, the initial scrub, or incompatible data formats."""
 
 from __future__ import annotations
 
@@ -28,7 +28,7 @@ def _intact(cluster: Cluster) -> list[Replica]:
 
 
 def before_restart(cluster: Cluster, replica: Replica) -> Step | None:
-    """Return why a member must not get the new template yet; None if it may."""
+    """Return the reason that a member cannot be updated to the new template yet, or None if it can."""
     assert replica.pod is not None
     wanted, formats = cluster.template.version, cluster_formats(cluster)
     if formats_of(wanted) < min(formats, formats_of(replica.pod.version)):
@@ -36,12 +36,11 @@ def before_restart(cluster: Cluster, replica: Replica) -> Step | None:
         prepare = cluster.names.kubectl(
             f"exec {cluster.via()} -- zetcdctl downgrade enable {major}.{minor}"
         )
-        text = (
-            f"the update has stopped: the data needs version {first_release_with(formats)} or later"
-        )
-        advice = f"Set spec.version to {replica.pod.version}, or prepare the roll-back: {prepare}"
+        text = f"the update has stopped: the data requires version {first_release_with(formats)} or later"
+        advice = f"Set spec.version to {replica.pod.version}, or prepare for the rollback with: {prepare}"
         return notice(State.STUCK, f"{text}. {advice}")
-    # Members of a release without scrubbing may all have the same damage. If all detected it at once, none would serve.
+    # Members running a release that does not scrub may all have the same undetected damage. If they all detected it at
+    # once, none of them could serve clients.
     begins_to_scrub = repairs_itself(wanted) and not repairs_itself(running_version(replica))
     upgraded = _upgraded(cluster)
     if begins_to_scrub and upgraded and not _intact(cluster):
@@ -50,16 +49,19 @@ def before_restart(cluster: Cluster, replica: Replica) -> Step | None:
 
 
 def _await_scrub(cluster: Cluster, replica: Replica) -> Step:
-    text = f"continue the update when {replica.name} has scrubbed its store"
+    text = f"the update will continue once {replica.name} has scrubbed its store"
     if (progress := replica.answer.scrub_progress) is not None:
         return notice(State.UPDATING, f"{text}: {progress:.0%} done")
     is_lasting = cluster.has_lasted(replica.pod, cluster.waits.patience)
-    text += f". Its metrics do not answer: let the operator reach port {METRICS_PORT}"
+    text += f". Its metrics endpoint is not responding; make sure that the operator can reach port {METRICS_PORT}"
     return notice(State.STUCK if is_lasting else State.UPDATING, text)
 
 
 def during_repair(cluster: Cluster) -> Step | None:
-    """Pause an update during a member's repair, and find a snapshot source if the leader cannot provide one."""
+    """Pause an update while a member is repairing itself.
+
+    If the leader cannot provide a snapshot for the repair, look for another member that can.
+    """
     damaged = [each for each in cluster.replicas if cluster.is_repairing(each)]
     if not damaged:
         return None
@@ -69,32 +71,33 @@ def during_repair(cluster: Cluster) -> Step | None:
     if has_old_leader and first in upgraded:
         if source := next((each for each in _intact(cluster) if each not in damaged), None):
             assert source.listed is not None
-            text = f"make {source.name} the leader, so that it can repair {first.name}"
+            text = f"transfer leadership to {source.name} so that it can repair {first.name}"
             return step(State.UPDATING, text, MoveLeader(cluster.leader, source.listed.id))
         if candidates := [each for each in upgraded if each not in damaged]:
             return _await_scrub(cluster, candidates[0])
         if is_lasting:
             return notice(State.STUCK, _without_a_source(cluster, damaged))
-    text = f"continue the update when {first.name} has repaired its damaged files"
+    text = f"the update will continue once {first.name} has repaired its damaged files"
     if is_lasting and first.claim is not None:
         refill = cluster.names.kubectl(f"delete pvc {first.claim.name} --wait=false")
-        text += f". If its log shows no progress, refill it: {refill}"
+        text += f". If its logs show no progress, refill it on an empty volume: {refill}"
     return notice(State.UPDATING, text)
 
 
 def _without_a_source(cluster: Cluster, damaged: list[Replica]) -> str:
-    """Describe the next step. It can take a second member out of service, so it is left to the user."""
+    """Tell the user what to do when no member can provide a snapshot for a repair.
+
+    The operator does not take this step itself because it could put a second member out of service.
+    """
     names = " and ".join(each.name for each in damaged)
-    text = (
-        f"the update has stopped: the leader's version cannot repair the damaged files of {names}"
-    )
+    text = f"the update has stopped: the leader is running a version that cannot repair the damaged files on {names}"
     followers = [e for e in cluster.voters if e not in damaged and e.name != cluster.leader]
     if len(damaged) > 1 or not followers or followers[0].claim is None:
-        return f"{text}, and the others may share the damage. Follow {_SHARED_DAMAGE}"
+        return f"{text}, and the other members may have the same damage. Follow the steps under {_SHARED_DAMAGE}"
     if not all(each.counts for each in followers):
-        return f"{text}. Bring back all other members first"
+        return f"{text}. Bring all other members back online first"
     if not repairs_itself(cluster.template.version):
-        return f"{text}. Set spec.version to {running_version(damaged[0])} again"
+        return f"{text}. Set spec.version back to {running_version(damaged[0])}"
     turn = f"annotate pvc {followers[0].claim.name} {key_of('template')}={cluster.template.digest} --overwrite"
     commands = map(cluster.names.kubectl, (turn, f"delete pod {followers[0].name}"))
-    return f"{text}. If its log shows no progress, upgrade one more member: {' && '.join(commands)}"
+    return f"{text}. If that member's logs show no progress, upgrade one more member: {' && '.join(commands)}"

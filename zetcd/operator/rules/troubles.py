@@ -1,4 +1,4 @@
-"""Reports what the operator cannot or must not repair by itself."""
+"""Reports problems that the operator cannot or must not fix automatically."""
 
 from __future__ import annotations
 
@@ -19,12 +19,12 @@ from zetcd.operator.rules.versions import version_needed
 from zetcd.operator.rules.volumes import usable_volumes
 from zetcd.operator.spec import Backup, Json, release_of
 
-#: The exit codes of members that are damaged or removed.
+#: Exit codes indicating that a member is damaged or has been removed.
 _NO_SURVIVOR: Final = (ExitCode.CORRUPTION, ExitCode.REMOVED)
 
 
 def survivors(cluster: Cluster) -> list[Replica]:
-    """Return the voters whose data is accessible, the one with the longest log first."""
+    """Return the voters whose data is accessible, in descending order of log length."""
     found = [
         each
         for each in cluster.replicas
@@ -39,10 +39,10 @@ def survivors(cluster: Cluster) -> list[Replica]:
 
 
 def usable_survivors(cluster: Cluster) -> list[Replica]:
-    """Return the members from which the cluster can be recovered, the best one first (`zetcd.health.survivor`).
+    """Return the members that the cluster can be recovered from, best first (see `zetcd.health.survivor`).
 
-    A damaged member qualifies if it reports what it can recover. Members before 0.5.0 report nothing, and are ordered
-    by the length of their logs.
+    A damaged member qualifies if it reports how much data it can recover. Members older than 0.5.0 do not report this,
+    so they are ranked by log length.
     """
     kept = {e.name: e for e in cluster.replicas if e.claim and not e.claim.is_lost}
     reported = {name: found for name, each in kept.items() if (found := _recoverable(each))}
@@ -53,7 +53,7 @@ def usable_survivors(cluster: Cluster) -> list[Replica]:
 
 
 def _recoverable(replica: Replica) -> Recoverable | None:
-    """Return what a member can recover, by its own verdict or else by that of the cluster."""
+    """Return how much data a member can recover, preferring its own health verdict to the cluster's."""
     verdict = replica.answer.verdict
     own = [each for each in verdict.members if each.id == verdict.seen_by] if verdict else []
     return next((e.recoverable for e in (*own, replica.health) if e and e.recoverable), None)
@@ -75,7 +75,10 @@ def _running_count(cluster: Cluster) -> int:
 
 
 def _is_refused(cluster: Cluster, replica: Replica) -> bool:
-    """Return whether a member's current version rejects its data. Reverting the update then loses nothing."""
+    """Return whether the version that a member is running rejects the member's data.
+
+    If so, the update can be reverted without data loss.
+    """
     pod, claim = replica.pod, replica.claim
     if pod is None or claim is None or claim.is_lost or replica.is_node_down:
         return False
@@ -85,24 +88,33 @@ def _is_refused(cluster: Cluster, replica: Replica) -> bool:
 
 
 def _voter_count(cluster: Cluster) -> int:
-    """Return how many voters there are, as far as that is known without a leader."""
+    """Return the best estimate of the number of voters that is available without a leader."""
     return (cluster.verdict and cluster.verdict.voters) or len(cluster.replicas)
 
 
 def quorum_lost(cluster: Cluster) -> Step | None:
-    """Make no changes while most volumes are unreachable. Waiting loses no data, so the user decides."""
+    """Report quorum loss and make no changes while most volumes are unreachable.
+
+    No data is lost by waiting, so the user decides how to recover.
+    """
     if leader_of(cluster.verdict):
         return None
     voters, left = _voter_count(cluster), _running_count(cluster)
     if left >= quorum_of(voters):
         return None
-    count = f"{left} of {voters} members can run with their data" if voters else "no volume is left"
+    count = (
+        f"{left} of {voters} members still have their data and are able to run"
+        if voters
+        else "no volumes remain"
+    )
     command = cluster.names.kubectl(f"describe zetcd {cluster.world.name}")
-    return step(State.QUORUM_LOST, f"{count}. Choose from the Recovery Choices in: {command}")
+    return step(
+        State.QUORUM_LOST, f"{count}. Select one of the Recovery Choices listed by: {command}"
+    )
 
 
 def recovery_choices(cluster: Cluster) -> list[Json]:
-    """Return the ways to recover from a lost quorum, each with its data loss and its command."""
+    """Return the options for recovering from quorum loss, each with its command and the data it would lose."""
     choices: list[Json] = []
     down = [
         e.name
@@ -110,16 +122,21 @@ def recovery_choices(cluster: Cluster) -> list[Json]:
         if e.node.unreachable_since and e.claim and not e.claim.is_lost
     ]
     if down and len(down) + _running_count(cluster) >= quorum_of(_voter_count(cluster)):
-        choices.append({"way": f"bring back the nodes of {', '.join(down)}", "loses": "nothing"})
+        choices.append(
+            {"way": f"bring back the nodes that host {', '.join(down)}", "loses": "nothing"}
+        )
     usable = usable_survivors(cluster)
-    # List the archive first, because it may have more data than any survivor and its restore can be undone.
+    # List the archive first, because it may contain more data than any survivor, and restoring from it can be undone.
     if cluster.spec.backup:
         choices.append(_from_archive(cluster, cluster.spec.backup, usable))
     choices += [_from_survivor(cluster, each) for each in usable]
     choices += [
         {
-            "way": f"continue from the copies {', '.join(each.name for each in claims)}",
-            "loses": "writes since the copies were made. Revisions go back: restart all clients that watch or cache",
+            "way": f"recover from the copied volumes {', '.join(each.name for each in claims)}",
+            "loses": (
+                "all writes since the copies were made. The revision will move backward, so restart "
+                "all clients that watch or cache keys"
+            ),
             "command": restore_command(cluster, {"volumes": name}),
         }
         for name, claims in usable_volumes(cluster).items()
@@ -127,15 +144,17 @@ def recovery_choices(cluster: Cluster) -> list[Json]:
     ]
     if not choices:
         command = cluster.names.kubectl(f"delete zetcd {cluster.world.name}")
-        way = "delete the resource and create it again, with a restore if there is a snapshot"
-        choices.append({"way": way, "loses": "all writes since that snapshot", "command": command})
+        way = "delete and recreate the resource, restoring from a snapshot if you have one"
+        choices.append(
+            {"way": way, "loses": "all writes since the snapshot was taken", "command": command}
+        )
     return choices
 
 
 def _from_archive(cluster: Cluster, backup: Backup, usable: list[Replica]) -> Json:
     loses = (
-        f"writes that were not archived: the last {backup.every} if the archive was current, "
-        "and all open watches. The remaining volumes are kept"
+        f"all open watches and any unarchived writes (the last {backup.every}, if the archive was up to date). "
+        "The remaining volumes will be retained"
     )
     choice = {
         "way": f"restore {backup.to}",
@@ -147,7 +166,7 @@ def _from_archive(cluster: Cluster, backup: Backup, usable: list[Replica]) -> Js
         command = cluster.names.kubectl(f"exec {running[0]} -c backup -- zetcd backup list {place}")
         cluster_id = cluster.record.cluster_id or (cluster.verdict and cluster.verdict.cluster_id)
         whose = f" for cluster {cluster_id}" if cluster_id else ""
-        choice["check"] = f"see how far the archive reaches{whose}: {command}"
+        choice["check"] = f"check how up to date the archive is{whose}: {command}"
     return choice
 
 
@@ -155,26 +174,27 @@ def _from_survivor(cluster: Cluster, survivor: Replica) -> Json:
     name, answer = survivor.name, survivor.answer
     known = f"revision {answer.revision}" if answer.revision else "an unknown revision"
     if (found := _recoverable(survivor)) is not None:
-        known += f", and recovers the entries up to {found.index}"
-        known += f" ({found.lost_entries} later ones are damaged)" if found.lost_entries else ""
+        known += f" and can recover log entries up to index {found.index}"
+        known += f" ({found.lost_entries} later entries are damaged)" if found.lost_entries else ""
     loses = (
-        f"writes that only the lost members had; {name} is at {known}. Also open watches and the history of keys. "
-        "Members before 0.4.0 use the lost revisions again: then restart all clients that watch or cache. "
-        "There is no undo"
+        f"open watches, the key history, and any writes that reached only the lost members; {name} is at "
+        f"{known}. Members older than 0.4.0 reuse the lost revision numbers, so on those versions, restart all "
+        "clients that watch or cache keys. This cannot be undone"
     )
     command = restore_command(cluster, {"survivor": name})
-    return {"way": f"continue from {name}", "loses": loses, "command": command}
+    return {"way": f"recover from {name}", "loses": loses, "command": command}
 
 
 def member_down(cluster: Cluster) -> Step | None:
-    """Report the failed member that most needs an administrator's attention."""
+    """Report a member that is down. If there are several, choose the most urgent case."""
     for each in cluster.replicas:
         needed = "" if each.answers or each.is_node_down else version_needed(cluster, each)
         if needed and release_of(cluster.template.version) < release_of(needed):
-            # Omit the member's own error, because earlier releases advise removing the member.
-            text = f"the update has stopped: the data of {each.name} needs version {needed}"
+            # Do not show the member's error message, because in older releases it recommends removing the member.
+            text = f"the update has stopped: the data on {each.name} requires version {needed}"
             return notice(
-                State.STUCK, f"{text}, and its volume is kept. Set spec.version to {needed}"
+                State.STUCK,
+                f"{text}. The member's volume has been retained. Set spec.version to {needed}",
             )
     found = [(trouble, e) for e in cluster.replicas if (trouble := trouble_of(cluster, e))]
     if not found:
@@ -183,14 +203,14 @@ def member_down(cluster: Cluster) -> Step | None:
     pod, record, text = replica.pod, cluster.record, trouble.text
     assert pod is not None
     if pod.template != record.applied.digest and not replica.is_node_down:
-        text = f"the update has stopped; correct the spec or revert it. {text}"
+        text = f"the update has stopped; fix or revert the spec. {text}"
     elif pod.exit_code == ExitCode.DATA_DIR and record.upgrade_revision and cluster.spec.backup:
-        text += f" Before the last change of version, the revision was {record.upgrade_revision}."
+        text += f" The cluster was at revision {record.upgrade_revision} before the last version change."
     return notice(trouble.state, text)
 
 
 def no_leader(cluster: Cluster) -> Step | None:
-    """Wait for an election."""
+    """Wait for a leader to be elected."""
     if cluster.leader:
         return None
     errors = [f"{each.name}: {each.answer.error}" for each in cluster.replicas if each.answer.error]
@@ -199,17 +219,17 @@ def no_leader(cluster: Cluster) -> Step | None:
     if errors:
         is_serving = any(each.pod and each.pod.is_ready for each in cluster.replicas)
         state = State.DEGRADED if is_serving else State.NO_LEADER
-        return step(state, f"the operator gets no answer from {errors[0]}")
+        return step(state, f"the operator is not getting a response from {errors[0]}")
     if cluster.verdict is not None:
-        return step(cluster.activity or State.DEGRADED, "wait for the member list")
+        return step(cluster.activity or State.DEGRADED, "waiting for the member list")
     is_restored = cluster.activity is State.RESTORING
     return step(
-        State.RESTORING if is_restored else State.NO_LEADER, "wait for the members to start"
+        State.RESTORING if is_restored else State.NO_LEADER, "waiting for the members to start"
     )
 
 
 def unknown_members(cluster: Cluster) -> Step | None:
-    """Report members that were added by hand, and managed members that are unhealthy."""
+    """Report manually added members and unhealthy managed members."""
     for each in cluster.unknown:
         urls = printable(",".join(each.peer_urls))
         text = f"the member at {urls} is not managed by the operator. To remove it: zetcdctl member remove {each.id:x}"
@@ -220,7 +240,7 @@ def unknown_members(cluster: Cluster) -> Step | None:
             return notice(cluster.activity or State.DEGRADED, text)
         if not replica.counts:
             is_filled = replica.health and replica.health.state is MemberState.RECOVERING
-            why = ": the leader copies the store to it" if is_filled else ""
-            text = f"wait for {replica.name} to be ready{why}"
+            why = ": the leader is copying the store to it" if is_filled else ""
+            text = f"waiting for {replica.name} to become ready{why}"
             return notice(cluster.activity or State.DEGRADED, text)
     return None

@@ -33,17 +33,19 @@ from zetcd.operator.world import Claim
 
 _HOUR: Final = 3600
 _MIB: Final = 1 << 20
-#: A member needs `_LOG_BYTES` for its log, plus `_COPIES` times the size of its store (see docs/operations.md).
+#: A member's volume must hold `_LOG_BYTES` for the log, plus `_COPIES` times the size of the store (see
+#: docs/operations.md).
 _LOG_BYTES: Final = 1 << 30
 _COPIES: Final = 4
-#: Smaller files are not worth a defragmentation.
+#: Files smaller than this are not worth defragmenting.
 _DEFRAGMENT_BYTES_MIN: Final = 100 * _MIB
-#: Retired volumes beyond this number are deleted early, so that a repeating failure cannot use up the storage.
+#: The maximum number of retired volumes to retain. Beyond this limit, the oldest are deleted early so that a recurring
+#: failure cannot exhaust the available storage.
 _RETIRED_MAX: Final = 7
 
 
 def write_objects(cluster: Cluster) -> Step | None:
-    """Write the services and the budget if they are missing or were edited."""
+    """Write the Services and the disruption budget if they are missing or have been modified."""
     wanted = manifests.services(cluster.names, cluster.spec)
     if cluster.leader:
         voters = cluster.voter_count
@@ -58,7 +60,7 @@ def write_objects(cluster: Cluster) -> Step | None:
 
 
 def adopt(cluster: Cluster) -> Step | None:
-    """Take ownership of an earlier resource's objects, once this resource uses its volumes."""
+    """Take ownership of an earlier resource's objects once its volumes are in use by the current resource."""
     orphans = cluster.world.orphans if cluster.record.founded else ()
     return step(State.UPDATING, "", *map(Adopt, orphans)) if orphans else None
 
@@ -66,7 +68,7 @@ def adopt(cluster: Cluster) -> Step | None:
 def label_pods(cluster: Cluster) -> Step | None:
     """Label pods so that the Service routes only to voters.
 
-    The first member is included only once it can no longer bootstrap a cluster.
+    The first member is added to the Service only after bootstrapping has been disabled in its configuration.
     """
     actions: list[Action] = []
     for each in cluster.replicas:
@@ -80,7 +82,7 @@ def label_pods(cluster: Cluster) -> Step | None:
 
 
 def mark_claims(cluster: Cluster) -> Step | None:
-    """Note on each claim where its member runs, and whether it is deleted with the resource."""
+    """Record on each claim which node its member runs on and whether to delete the claim with the resource."""
     actions = [each for claim in cluster.world.claims for each in _marks(cluster, claim)]
     return step(State.UPDATING, "", *actions) if actions else None
 
@@ -96,18 +98,21 @@ def _marks(cluster: Cluster, claim: Claim) -> Iterator[Action]:
 
 
 def _retains(cluster: Cluster) -> bool:
-    """Whether volumes outlive the resource. ``Retain`` takes effect at once, even in a paused or refused spec."""
+    """Return whether the volumes should outlive the resource.
+
+    ``Retain`` takes effect immediately, even if the spec is paused or has been rejected.
+    """
     return any(each.storage.when_deleted != "Delete" for each in (cluster.spec, cluster.world.spec))
 
 
 def retain_volumes(cluster: Cluster) -> Step | None:
-    """Keep Kubernetes from deleting the claims together with the resource."""
+    """Prevent Kubernetes from deleting the claims when the resource is deleted."""
     actions = [OwnClaim(each, False) for each in cluster.world.claims if each.is_dependent]
     return step(State.UPDATING, "", *actions) if actions and _retains(cluster) else None
 
 
 def is_nearly_full(replica: Replica) -> bool:
-    """Return whether a member's volume is full, or too small for the copies that its store needs."""
+    """Return whether a member's volume is full or is too small to hold the required copies of the store."""
     if replica.claim is None:
         return False
     is_small = _LOG_BYTES + _COPIES * replica.answer.file_bytes > replica.claim.size
@@ -115,7 +120,7 @@ def is_nearly_full(replica: Replica) -> bool:
 
 
 def grow_volumes(cluster: Cluster) -> Step | None:
-    """Grow a volume to the size in the spec, or by a quarter if it is nearly full, at most once an hour."""
+    """Expand a volume to the size in the spec, or by 25% if it is nearly full, at most once an hour."""
     asked = bytes_of(cluster.spec.storage.size)
     for each in cluster.replicas:
         claim = each.claim
@@ -124,9 +129,9 @@ def grow_volumes(cluster: Cluster) -> Step | None:
         size = max(asked, claim.size * 5 // 4 // _MIB * _MIB if is_nearly_full(each) else 0)
         is_due = cluster.now - claim.grown >= _HOUR or asked > claim.grown_to
         if size > max(claim.size, claim.growing_to) and is_due:
-            # Record the attempt first, so that a refused expansion is not retried in every pass.
+            # Record the attempt first, so that a rejected expansion is not retried on every reconciliation.
             note = MarkClaim(claim, {"grown": cluster.now, "grown_to": size})
-            text = f"grow {claim.name} to {size // _MIB} MiB"
+            text = f"expand {claim.name} to {size // _MIB} MiB"
             return step(State.UPDATING, text, note, ResizeClaim(claim, size))
     return None
 
@@ -138,25 +143,26 @@ def disarm(cluster: Cluster) -> Step | None:
     for alarm in cluster.world.alarms:
         if alarm.alarm is AlarmType.CORRUPT and not alarm.member_id:
             text = (
-                "the members differ, and no majority agrees: "
-                'see "Members that differ" in `zetcd manual troubleshooting`'
+                'the members have diverged and there is no majority with matching data; see "Members that '
+                'differ" in `zetcd manual troubleshooting`'
             )
             return notice(State.STUCK, text)
         if has_room if alarm.alarm is AlarmType.NOSPACE else alarm.member_id not in ids:
-            text = f"disarm the alarm {alarm.alarm.name}"
+            text = f"disarm the {alarm.alarm.name} alarm"
             return step(State.DEGRADED, text, Disarm(cluster.via(), alarm))
     for alarm in cluster.world.alarms:
         if alarm.alarm is AlarmType.NOSPACE:
-            text = (
-                "the store is full and refuses writes: raise spec.quota, or delete keys and compact"
-            )
+            text = "the store is full and is rejecting writes; increase spec.quota, or delete keys and compact"
             return notice(State.STUCK, text)
-        return notice(State.STUCK, "the alarm CORRUPT is back for a member that was just refilled")
+        return notice(
+            State.STUCK,
+            "the CORRUPT alarm has been raised again for a member that was just refilled",
+        )
     return None
 
 
 def expire_volumes(cluster: Cluster) -> Step | None:
-    """Delete former volumes after their retention period, but only while the cluster is complete."""
+    """Delete old volumes whose retention period has expired, but only if the cluster has all its members."""
     if not cluster.is_whole or len(cluster.voters) < cluster.spec.replicas or cluster.restore:
         return None
     keep, uid = parse_duration(cluster.spec.storage.keep_old_volumes), cluster.world.uid
@@ -176,12 +182,12 @@ def expire_volumes(cluster: Cluster) -> Step | None:
     ]
     if not expired:
         return None
-    text = f"delete the former volumes {', '.join(each.name for each in expired)}"
+    text = f"delete old volumes: {', '.join(each.name for each in expired)}"
     return step(State.READY, text, *map(DeleteClaim, expired))
 
 
 def defragment(cluster: Cluster) -> Step | None:
-    """Defragment one member if half of its file is free."""
+    """Defragment one member whose store file is at least half free space."""
     for each in cluster.voters if cluster.is_whole else ():
         answer, claim = each.answer, each.claim
         is_worth = answer.file_bytes >= max(2 * answer.used_bytes, _DEFRAGMENT_BYTES_MIN)

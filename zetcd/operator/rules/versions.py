@@ -1,4 +1,4 @@
-"""Determines from the members' answers and the claims which releases can use the data."""
+"""Determines which releases can use a cluster's data, based on member responses and volume claims."""
 
 from __future__ import annotations
 
@@ -11,12 +11,12 @@ from zetcd.operator.cluster import Cluster, Replica
 from zetcd.operator.spec import release_of, versions_among
 from zetcd.operator.world import Claim
 
-#: A release exits with one of these codes if it finds the formats of a later one.
+#: A member exits with one of these codes if its data is in a format from a newer release.
 _REFUSALS: Final = (ExitCode.CORRUPTION, ExitCode.DATA_DIR)
 
 
 def formats_of(version: str) -> int:
-    """Return a release's log format version as known to this operator, or 0 if ``version`` is invalid."""
+    """Return the log format version that this operator expects of a release, or 0 if ``version`` is invalid."""
     if not versions_among([version]):
         return 0
     known = range(LOG_VERSION + 1)
@@ -26,21 +26,23 @@ def formats_of(version: str) -> int:
 
 
 def repairs_itself(version: str) -> bool:
-    """Return whether a release scrubs its store, and as a leader sends snapshots to damaged members."""
+    """Return whether a release supports scrubbing and sending snapshots from the leader to damaged members."""
     return formats_of(version) >= LOG_VERSION_CLUSTER
 
 
 def running_version(replica: Replica) -> str:
-    """Return the release that a member reports, or else that of its pod."""
+    """Return the version that a member reports, falling back to its pod's version."""
     return (replica.health and replica.health.version) or (
         replica.pod.version if replica.pod else ""
     )
 
 
 def cluster_formats(cluster: Cluster) -> int:
-    """Return the log version that every member must support; 0 if that is unknown, or a downgrade is ready.
+    """Return the log format version that every member must support.
 
-    A cluster switches to the formats of a release as soon as all its members run that release.
+    Return 0 if the version is unknown or the cluster is ready for a downgrade.
+
+    A cluster switches to a release's data formats as soon as all of its members are running that release.
     """
     findings = (f for e in cluster.replicas if e.answer.verdict for f in e.answer.verdict.findings)
     if any(each.code == READY for each in findings):
@@ -50,23 +52,26 @@ def cluster_formats(cluster: Cluster) -> int:
 
 
 def _latest(*versions: str) -> str:
-    """Return the version of the latest release. In a tie, the first version wins."""
+    """Return the version with the highest major and minor numbers. If there is a tie, return the first."""
     return max((each for each in versions if versions_among([each])), key=release_of, default="")
 
 
 def later_version_on(cluster: Cluster, claim: Claim) -> str:
-    """Return the value for `Claim.later_version`. It is written before a pod of that version starts."""
+    """Return the value of `Claim.later_version`, which is recorded before a pod starts with that version."""
     applied, versions = cluster.record.applied.version, [claim.later_version]
     for each in cluster.replicas:
         if each.claim == claim and each.pod is not None:
-            # A member that is serving has shown that its version can read the data.
+            # If the member is serving, the version that it is running can evidently read the data.
             versions = [each.pod.version, *([] if each.counts else versions)]
     latest = _latest(applied, cluster.template_for(claim).version, *versions)
     return "" if latest == applied else latest
 
 
 def version_needed(cluster: Cluster, replica: Replica) -> str:
-    """Return the newer release that a member's data requires, or an empty string if that is not why its pod fails."""
+    """Return the newer release that a member's data requires.
+
+    Return an empty string unless the member's pod is failing because its version is too old.
+    """
     pod, claim = replica.pod, replica.claim
     if pod is None or claim is None or not pod.exit_code or pod.is_ready:
         return ""

@@ -1,7 +1,8 @@
-"""The cluster state that is recorded on the claims, and the rule that records it.
+"""Reads and writes the cluster state that is stored on the volume claims.
 
-The record is deleted with its resource, but the claims survive. Each decision about the data is therefore written
-to the claims before any pod acts on it, so that a new resource can continue from there.
+The operator's record is deleted along with the resource, but the claims remain. Every decision that affects the data is
+therefore written to the claims before any pod acts on it, so that a new resource can pick up where the old one left
+off.
 """
 
 from __future__ import annotations
@@ -19,14 +20,15 @@ from zetcd.operator.world import Claim, World
 
 
 def incarnation_of(uid: str, order: Restore) -> str:
-    """Return the incarnation that a restore creates in the resource with this uid."""
+    """Return the incarnation that results from running a restore on the resource with the given uid."""
     return order.source.volumes.partition("-")[0] or digest_of(f"{uid}/{order.id}".encode())
 
 
 def claim_in_use(world: World) -> Claim | None:
-    """Return a claim of the incarnation that served last, or None if the claims are inconclusive.
+    """Return a claim from the incarnation that most recently served clients, or None if that is unclear.
 
-    Claims from the 0.3.0 operator cannot be distinguished from copies, so only their own resource trusts them.
+    Claims created by the 0.3.0 operator cannot be distinguished from copies, so they are trusted only by the resource
+    that owns them.
     """
     names = Names.of(world.name, world.namespace, world.spec.tls)
     pods = [each for each in world.pods if not (each.restore or each.is_terminating)]
@@ -38,24 +40,31 @@ def claim_in_use(world: World) -> Claim | None:
         if each.has_data and not (each.superseded or each.is_copy or each.is_moved(names))
         if each.served or (each.owner == world.uid and not each.peer_url and each.name not in seeds)
     ]
-    # During a switch, two incarnations qualify. The newer one lists one more restore id.
+    # While a restore is switching incarnations, both the old and the new incarnation match. The new one has an
+    # additional restore id.
     return max(found, key=lambda e: (len(e.orders), e.name in mounted, e.created), default=None)
 
 
 def survivor_in(world: World, incarnation: str) -> str:
-    """Return the survivor from which a single-member cluster was being forced, or an empty string."""
+    """Return the survivor chosen for an unfinished forced recovery, or an empty string if there is none."""
     claims = (e for e in world.claims if e.incarnation == incarnation and e.has_data)
     return next((each.member for each in claims if each.survivor), "")
 
 
 def as_last_served(template: Template, claims: Iterable[Claim]) -> Template:
-    """Return a template with the version recorded on the claims, because another version may refuse intact data."""
+    """Return the template with its version set to the one recorded on the claims.
+
+    A different version might reject the data even though it is intact.
+    """
     versions = versions_among(each.version for each in claims)
     return replace(template, version=versions[-1]) if versions else template
 
 
 def used_ids(claims: Iterable[Claim], *later: str) -> tuple[str, ...]:
-    """Return the restore ids on these claims followed by ``later``, oldest first and without duplicates."""
+    """Combine the restore ids recorded on the claims with those in ``later``.
+
+    The result is ordered oldest first and has no duplicates.
+    """
     ids = [each for claim in sorted(claims, key=lambda e: len(e.orders)) for each in claim.orders]
     return tuple(reversed(dict.fromkeys(reversed([*ids, *later]))))
 
@@ -63,14 +72,16 @@ def used_ids(claims: Iterable[Claim], *later: str) -> tuple[str, ...]:
 def usable_volumes(cluster: Cluster) -> dict[str, list[Claim]]:
     """Return the sets of claims that can be restored, keyed by their name in ``restore.from.volumes``.
 
-    Copies are named after their uids, so a restore of them does not match later copies of the same backup.
+    The name of a set of copied claims is derived from their uids, so a restore request for that set does not match
+    later copies of the same backup.
     """
     world, originals, copies = cluster.world, dict[str, list[Claim]](), dict[str, list[Claim]]()
     for each in world.claims:
         if each.has_data and not each.is_moved(cluster.names):
             group = copies if cluster.is_copy(each) else originals
             group.setdefault(each.incarnation, []).append(each)
-    # Copies lack the votes and writes that their originals had later, so the two never run together.
+    # A copied volume is missing any votes and writes that were later recorded on the original, so copies and originals
+    # must never be used together.
     taken = {e.incarnation for e in world.claims if not (e.retired or cluster.is_copy(e))}
     taken |= {each.incarnation for each in world.pods if each.is_running}
     return originals | {
@@ -81,7 +92,7 @@ def usable_volumes(cluster: Cluster) -> dict[str, list[Claim]]:
 
 
 def write_marks(cluster: Cluster) -> Step | None:
-    """Annotate each claim with the information that a later resource needs."""
+    """Annotate each claim with the information needed to reuse it if the resource is recreated."""
     marks = []
     for claim in cluster.world.claims:
         wanted = {} if claim.is_lost or cluster.is_copy(claim) else _wanted(cluster, claim)

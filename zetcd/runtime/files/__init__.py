@@ -1,6 +1,6 @@
-"""A member's files and directories, including the write-ahead log and the checkpoints.
+"""Manages a member's files and directories, including the write-ahead log and the checkpoints.
 
-`durable` makes the system calls for data that must survive a power failure, and `log_storage` and `checkpoints`
-build on it. A failed write or sync of the log is never retried: it ends the process. A loop that must not wait for
-a disk accesses its files through `background`.
+`durable` wraps the system calls used to store data that must survive a power failure, and `log_storage` and
+`checkpoints` are built on top of it. If writing or syncing the log fails, the process exits instead of retrying. Event
+loops that must not block on disk I/O access their files through `background`.
 """

@@ -1,4 +1,4 @@
-"""Reads and writes the two files that an archiver keeps beside the log: its hold and its summary."""
+"""Reads and writes the hold file and the summary file that an archiver stores in the log directory."""
 
 from __future__ import annotations
 
@@ -16,13 +16,13 @@ from zetcd.errors import DataDirMismatch
 from zetcd.runtime.files.durable import FILE_MODE, OSFileSystem
 from zetcd.runtime.files.remembered import read_remembered
 
-#: The read size, which exceeds the length of the file's only line.
+#: The number of bytes to read. This is more than enough for the single line in the hold file.
 _READ_BYTES = 128
 _SUMMARY_DECODER = msgspec.json.Decoder(Summary)
 
 
 def read_hold(path: str) -> Hold | None:
-    """Return the archiver's hold on the log; None if there is no archive."""
+    """Return the archiver's retention hold on the log, or None if the log is not being archived."""
     try:
         descriptor = os.open(path, os.O_RDONLY | os.O_CLOEXEC)
     except FileNotFoundError:
@@ -38,14 +38,14 @@ def read_hold(path: str) -> Hold | None:
 
 
 def waited_seconds(wal_dir: Path, archived: Index, wall_seconds: float) -> float:
-    """Return how long the oldest unarchived entry had already been waiting before the member restarted."""
+    """Return how long the oldest unarchived entry has waited, based on state saved before the restart."""
     memory = read_remembered(wal_dir / MEMORY_NAME, MEMORY_DECODER)
     is_known = memory.own_index == archived and memory.waits_since
     return max(0.0, wall_seconds - memory.waits_since) if is_known else 0.0
 
 
 def read_summary(wal_dir: Path) -> Summary | None:
-    """Return the archive's last summary, or None if there is no archive or no readable summary."""
+    """Return the latest archive summary, or None if there is no archive or the summary cannot be read."""
     try:
         (wal_dir / HOLD_NAME).stat()
         return _SUMMARY_DECODER.decode((wal_dir / SUMMARY_NAME).read_bytes())
@@ -54,7 +54,7 @@ def read_summary(wal_dir: Path) -> Summary | None:
 
 
 def wanted_checkpoint(wal_dir: Path) -> Index:
-    """Return the minimum index of the checkpoint that the archiver asks for; 0 if it asks for none."""
+    """Return the minimum checkpoint index that the archiver has requested, or 0 if there is no request."""
     summary = read_summary(wal_dir)
     return 0 if summary is None else summary.checkpoint_wanted
 
@@ -62,7 +62,7 @@ def wanted_checkpoint(wal_dir: Path) -> Index:
 def write_summary(wal_dir: Path, summary: Summary) -> None:
     """Rewrite the summary file if it has changed.
 
-    The file is not synced, because it is rewritten when the archive is next listed.
+    The file is not synced, because it will be rewritten the next time the archive is listed.
     """
     if summary == read_summary(wal_dir):
         return
@@ -76,7 +76,7 @@ def write_summary(wal_dir: Path, summary: Summary) -> None:
 
 
 def update_summary(wal_dir: Path, **changes: object) -> None:
-    """Change some fields of the summary, if the log is kept for an archive."""
+    """Update the given fields of the summary. Do nothing if the log is not being retained for an archive."""
     if (wal_dir / HOLD_NAME).exists():
         write_summary(
             wal_dir, msgspec.structs.replace(read_summary(wal_dir) or Summary(), **changes)
@@ -84,16 +84,19 @@ def update_summary(wal_dir: Path, **changes: object) -> None:
 
 
 class ArchiveHold:
-    """The file through which an archiver holds back log deletion. Only one process may write it at a time.
+    """The file that an archiver uses to prevent unarchived log entries from being deleted.
 
-    The file's single line is overwritten in place. A torn read or write only causes the log to be kept for longer.
+    Only one process may write to the file at a time.
+
+    The file contains a single line that is overwritten in place. At worst, a torn read or write causes the log to be
+    retained longer than necessary.
     """
 
     def __init__(self, wal_dir: Path) -> None:
-        """Lock the hold file, creating it if necessary. The log is then kept until it has been archived.
+        """Lock the hold file, creating it if necessary, so that the log is retained until it has been archived.
 
         Raises:
-            DataDirMismatch: another process archives this log.
+            DataDirMismatch: another process is already archiving this log.
             OSError: the file cannot be written.
         """
         path = self._path = wal_dir / HOLD_NAME
@@ -107,14 +110,14 @@ class ArchiveHold:
         except BlockingIOError:
             self.close()
             raise DataDirMismatch(
-                f"another process archives the log in {wal_dir} already"
+                f"another process is already archiving the log in {wal_dir}"
             ) from None
         except OSError:
             self.close()
             raise
 
     def is_in_place(self) -> bool:
-        """Return whether the open file is still at its path, since the data directory may have been replaced."""
+        """Return whether the path still refers to the open file. This detects a replaced data directory."""
         try:
             return os.path.samestat(self._path.stat(), os.fstat(self._descriptor))
         except FileNotFoundError:
@@ -126,5 +129,5 @@ class ArchiveHold:
         os.fdatasync(self._descriptor)
 
     def close(self) -> None:
-        """Unlock the file without removing it, so that the log is still kept for the archive."""
+        """Unlock the file but leave it in place, so that unarchived log entries are still retained."""
         os.close(self._descriptor)

@@ -1,7 +1,7 @@
-"""Accesses files in a thread, on behalf of a loop that must not wait for a disk.
+"""Runs file operations in background threads so that event loops do not block on disk I/O.
 
-Even ``stat`` or a read of a cached file can wait as long as the disk stalls. The threads are daemons, so that a
-stalled disk does not delay the end of the interpreter. A process that has started one must not fork.
+Even calling ``stat`` or reading a cached file can block for as long as the disk is stalled. Daemon threads are used so
+that a stalled disk does not delay interpreter shutdown. A process must not fork after starting one of these threads.
 """
 
 from __future__ import annotations
@@ -23,7 +23,7 @@ _PATIENCE_SECONDS: Final = 0.25
 
 
 def in_background(function: Callable[[], T]) -> Future[T]:
-    """Call ``function`` in a new thread; the future gets its result or its exception."""
+    """Call ``function`` in a new thread, and return a future for its result or exception."""
     future: Future[T] = Future()
     future.set_running_or_notify_cancel()
 
@@ -38,7 +38,10 @@ def in_background(function: Callable[[], T]) -> Future[T]:
 
 
 def poll_in_background(check: Callable[[], None]) -> None:
-    """Call ``check`` every `POLL_SECONDS` until the process ends. It must change shared state atomically."""
+    """Call ``check`` every `POLL_SECONDS` until the process exits.
+
+    Any changes that ``check`` makes to shared state must be atomic.
+    """
 
     def run() -> None:
         while True:
@@ -52,19 +55,19 @@ def poll_in_background(check: Callable[[], None]) -> None:
 
 
 class LatestResult(Generic[T]):
-    """Calls a function that accesses files, and returns its previous result while the disk is stalled.
+    """Wraps a function that accesses files, falling back to its previous result while the disk is stalled.
 
-    At most one call is under way, so a stall delays the caller only once, and briefly.
+    Only one call is in progress at a time, so each disk stall causes just one brief delay for the caller.
     """
 
     def __init__(self, function: Callable[[], T], initial: T) -> None:
-        """``initial`` is used as the result until the first call has finished."""
+        """Wrap the function, using ``initial`` as its result until the first call completes."""
         self._function = function
         self._result = initial
         self._call: Future[T] | None = None
 
     def __call__(self) -> T:
-        """Return the newest result, or raise the function's exception."""
+        """Return the function's latest result, or re-raise its exception."""
         call = self._call
         if call is None:
             call = self._call = in_background(self._function)
@@ -75,6 +78,6 @@ class LatestResult(Generic[T]):
         return self._result
 
     def finish(self) -> None:
-        """Wait for the call that is under way, however long it takes."""
+        """Wait without a timeout for any call in progress to finish."""
         if self._call is not None:
             wait([self._call])

@@ -1,4 +1,4 @@
-"""Distinguishes a file from its copies."""
+"""Computes a fingerprint that distinguishes an original file from any copy of it."""
 
 from __future__ import annotations
 

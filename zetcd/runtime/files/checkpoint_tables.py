@@ -1,7 +1,8 @@
-"""Copies a store's tables into a checkpoint file in slices, and restores a store from them.
+"""Copies a store's tables to a checkpoint file incrementally, and restores a store from such a copy.
 
-Format 2 holds the store's content in blocks, and format 1 is a copy of LMDB's pages. Releases up to 0.3.0 read only
-format 1, so it is used until the cluster's version is higher.
+A format 2 checkpoint contains the store's contents encoded as blocks, whereas a format 1 checkpoint is a copy of the
+LMDB pages. Releases up to 0.3.0 can read only format 1, so format 2 is not used until the cluster's version is above
+0.3.0.
 """
 
 from __future__ import annotations
@@ -30,7 +31,7 @@ from zetcd.runtime.files.durable import FileSystem
 
 
 class TablesDescription(NamedTuple):
-    """The metadata that a store's tables record."""
+    """The metadata recorded in a store's tables."""
 
     snapshot: SnapshotMetadata
     revision: Revision
@@ -38,29 +39,29 @@ class TablesDescription(NamedTuple):
 
 
 class TablesCopy(Protocol):
-    """A point-in-time view of a store's bytes, which later writes do not affect."""
+    """A point-in-time view of a store's bytes that is unaffected by later writes."""
 
     bytes_total: int
 
     def pread(self, size: int, offset: int) -> bytes:
-        """Return up to ``size`` bytes from ``offset``; fewer only at the end.
+        """Read ``size`` bytes at ``offset``. The result is shorter only if the end of the data is reached.
 
         Raises:
-            OSError: the store is almost out of space; closing this copy frees some.
+            OSError: the store is almost out of space. Closing this copy will free some.
         """
         ...
 
     def close(self) -> None:
-        """Release the state that was being copied."""
+        """Release the pinned view of the store."""
         ...
 
 
 class CheckpointSource(Protocol):
-    """A store that can be read while it is written."""
+    """A store that can be read concurrently with writes."""
 
     @property
     def keys(self) -> EncryptionKeys | None:
-        """The keys that decrypt the store."""
+        """The keys used to decrypt the store."""
         ...
 
     def read(self) -> ReadTransaction:
@@ -72,11 +73,14 @@ class CheckpointSource(Protocol):
         ...
 
     def begin_copy(self) -> TablesCopy:
-        """Pin the store's pages for a format 1 copy. Writers are not blocked, but the copy should finish quickly."""
+        """Pin the store's pages so that they can be copied to a format 1 checkpoint.
+
+        This does not block writers, but the caller should still finish the copy quickly.
+        """
         ...
 
     def describe(self, path: str) -> TablesDescription:
-        """Read the metadata from a finished copy of the pages."""
+        """Read the metadata from a completed copy of the store's pages."""
         ...
 
 
@@ -84,15 +88,15 @@ class NewStore(Backend, Protocol):
     """A new store with empty tables, in its own file."""
 
     def close(self) -> None:
-        """Close the file; no transaction may be open."""
+        """Close the file. There must be no open transactions."""
 
 
-#: A function that creates a store file at a path. Its values are encrypted with the current key.
+#: A function that creates a store file at the given path. The new store encrypts its values with the current key.
 StoreMaker = Callable[[str, EncryptionKeys | None], NewStore]
 
 
 def described(transaction: ReadTransaction) -> TablesDescription:
-    """Return the position and revisions of a store."""
+    """Return a store's log position, current revision and compact revision."""
     state = load_state(transaction)
     conf_state = load_conf_state(transaction)
     snapshot = SnapshotMetadata(state.consistent_index, state.applied_term, conf_state)
@@ -107,12 +111,15 @@ def has_content_format(source: CheckpointSource) -> bool:
 
 
 class ContentCopy:
-    """Writes a format 2 checkpoint: the unversioned tables in one step, and then the history in slices."""
+    """Writes a checkpoint in format 2.
+
+    The unversioned tables are written all at once, and the key history is then written in slices.
+    """
 
     def __init__(
         self, source: CheckpointSource, write: Callable[[bytes], None], *, is_written: bool
     ) -> None:
-        """Pin the checkpoint's index. See `HistoryReader` for ``is_written``."""
+        """Start a checkpoint at the store's current index. See `HistoryReader` for the meaning of ``is_written``."""
         self._source = source
         self._write = write
         self._digest = ContentDigest()
@@ -131,7 +138,7 @@ class ContentCopy:
             capture(
                 transaction, self.history.state, lambda block: encoded.append(self._encode(block))
             )
-        # Write only after the transaction has ended. A write may stall, and an open transaction prevents page reuse.
+        # Close the transaction before writing, because a write may stall and an open transaction prevents page reuse.
         for each in encoded:
             write(each)
 
@@ -140,7 +147,10 @@ class ContentCopy:
         return self._blocks.encode(block)
 
     def step(self, bytes_max: int) -> Content | None:
-        """Write the next block, and return the metadata after the last one. See `HistoryReader.step` for errors."""
+        """Write the next block. Return the metadata if it was the last block, and None otherwise.
+
+        This raises the same exceptions as `HistoryReader.step`.
+        """
         with self._source.read() as transaction:
             records = self.history.step(transaction, bytes_max)
         if records:
@@ -163,8 +173,8 @@ def write_store(
     """Create a store file at ``path`` from a checkpoint's ``tables``, without syncing it.
 
     Raises:
-        CorruptCheckpoint: the tables are damaged, and the partial file is unusable.
-        MissingEncryptionKey: ``keys`` do not decrypt them.
+        CorruptCheckpoint: the tables are damaged. The partially written file is unusable.
+        MissingEncryptionKey: the tables cannot be decrypted with ``keys``.
     """
     content = info.description.content
     if content is None:

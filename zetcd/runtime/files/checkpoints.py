@@ -1,11 +1,11 @@
-"""Checkpoint files: making, listing, verifying, restoring and removing them.
+"""Creates, lists, verifies, restores and removes checkpoint files.
 
-A checkpoint gets its final name only when all of it is durable: it is written under a name that ends in
-``.partial``, synced and renamed, and then the directory is synced. So a file with a checkpoint's name is complete,
-unless the disk damaged it later, which the digest reveals.
+A checkpoint does not get its final name until it is fully durable. It is written to a file with a ``.partial`` suffix,
+synced and renamed, and then the directory is synced. Any file with a final name is therefore complete. Later disk
+damage is detected by checking the digest.
 
-`CheckpointDraft` and `Verification` run in slices, so that the caller stays responsive. A file must never be changed
-once it has its final name.
+`CheckpointDraft` and `Verification` work in small steps so that the caller remains responsive. A checkpoint file must
+never be modified once it has its final name.
 """
 
 from __future__ import annotations
@@ -50,10 +50,10 @@ from zetcd.runtime.files.disk_errors import no_room
 from zetcd.runtime.files.durable import File, FileSystem, ReadableFile, ReadFailed
 from zetcd.runtime.lmdb.checkpoint import store_maker
 
-#: The default number of bytes that one step reads, hashes or copies, which takes half a millisecond. Each step's writes
-#: delay the log's next fdatasync (`python -m bench tails`).
+#: The default number of bytes to read, hash or copy per step. A step of this size takes half a millisecond. The data
+#: written in each step delays the log's next fdatasync (see `python -m bench tails`).
 SLICE_BYTES: Final = 512 * 1024
-#: The file that LMDB keeps its tables in.
+#: The name of LMDB's data file.
 TABLES_NAME: Final = "data.mdb"
 #: The file name of a checkpoint that is still being written.
 _DRAFT_NAME: Final = f"own{PARTIAL_SUFFIX}"
@@ -62,9 +62,9 @@ _DRAFT_NAME: Final = f"own{PARTIAL_SUFFIX}"
 class CheckpointDraft:
     """A checkpoint in progress. Call `step` until it returns the finished checkpoint.
 
-    The store is copied first. This must be quick, because the store retains the state being copied until the copy is
-    complete. The file is flushed afterwards. The caller paces the steps, and `is_copying` tells which phase they are
-    in.
+    The first phase copies the store. It must finish quickly, because the store has to retain the old state until the
+    copy is complete. The second phase flushes the file. The caller controls the pace, and can use `is_copying` to
+    determine the current phase.
     """
 
     def __init__(
@@ -98,7 +98,7 @@ class CheckpointDraft:
 
     @property
     def history(self) -> HistoryReader | None:
-        """The history reader whose revisions must not be compacted yet, if any."""
+        """The active history reader, if any. The revisions that it still needs must not be compacted."""
         return None if self._content is None else self._content.history
 
     def step(self) -> CheckpointInfo | None:
@@ -117,18 +117,20 @@ class CheckpointDraft:
         elif self.flushed_bytes < self._tables_bytes:
             self.flush_slice()
         else:
-            assert self._description is not None, "the copy is whole"
+            assert self._description is not None, (
+                "the copy must be complete before the checkpoint is finished"
+            )
             return self._finish(self._description)
         return None
 
     @property
     def has_slice_to_flush(self) -> bool:
-        """Whether a full slice is ready to be flushed, and flushing it would not keep a transaction open."""
+        """Whether a full slice of data is ready and can be flushed without holding a transaction open."""
         waiting_bytes = self._tables_bytes - self.flushed_bytes
         return self._pages is None and waiting_bytes >= self._files.slice_bytes
 
     def flush_slice(self) -> None:
-        """Flush one slice to the disk, so that the log never has to wait for the whole file."""
+        """Flush one slice to disk, so that a log sync never has to wait for the entire file to be flushed."""
         size = min(self._files.slice_bytes, self._tables_bytes - self.flushed_bytes)
         self._file.drop_cache(self.flushed_bytes, size)
         self.flushed_bytes += size
@@ -166,7 +168,7 @@ class CheckpointDraft:
         return CheckpointInfo(name, description, trailer)
 
     def close(self) -> None:
-        """Abandon the draft. Its file is removed at the next start, or by the next draft."""
+        """Abandon the draft. Its file will be removed on the next startup or when the next draft is created."""
         if self._pages is not None:
             self._pages.close()
         self._pages = self._content = None
@@ -174,7 +176,7 @@ class CheckpointDraft:
 
 
 class Verification:
-    """Reads a checkpoint from its first byte to its last and compares the digest."""
+    """Reads an entire checkpoint and verifies its digest."""
 
     def __init__(
         self, file: ReadableFile, info: CheckpointInfo, slice_bytes: int = SLICE_BYTES
@@ -191,18 +193,21 @@ class Verification:
         """Read, hash and return the next slice. At the end, check the digest and return an empty slice.
 
         Raises:
-            CorruptCheckpoint: the digest is wrong, or the file is shorter than it was.
+            CorruptCheckpoint: the digest does not match, or the file has been truncated.
         """
         chunk = self._file.pread(min(self._slice_bytes, self._end - self._offset), self._offset)
         self._offset += len(chunk)
         if chunk:
             self._digest.update(chunk)
         elif self._offset < self._end or self._digest.digest() != self._info.digest:
-            raise CorruptCheckpoint(f"{self._info.name}: the content fails its checksum")
+            raise CorruptCheckpoint(f"{self._info.name}: the contents do not match the checksum")
         return chunk
 
     def tables(self) -> Iterator[bytes]:
-        """Yield the tables in slices. They are verified only after the last slice; see `step` for errors."""
+        """Yield the table data in slices.
+
+        The digest is not checked until after the last slice. This raises the same exceptions as `step`.
+        """
         left = self._info.trailer.tables_bytes
         while chunk := self.step():
             if left:
@@ -214,7 +219,7 @@ class Verification:
 
 
 class CheckpointFiles:
-    """The checkpoints of one member in one directory."""
+    """Manages the files in a member's checkpoint directory."""
 
     def __init__(
         self,
@@ -223,33 +228,33 @@ class CheckpointFiles:
         cluster_id: int,
         slice_bytes: int = SLICE_BYTES,
     ) -> None:
-        """Use ``directory``, without accessing it yet."""
+        """Store the settings without accessing ``directory``."""
         self.filesystem = filesystem
         self.directory = directory
         self.cluster_id = cluster_id
-        #: Returns the id of the history that a new checkpoint belongs to.
+        #: A function that returns the cluster history id to record in a new checkpoint.
         self.history_id: Callable[[], int] = lambda: 0
-        #: Bytes that a long operation processes in one step.
+        #: The number of bytes that a long-running operation processes per step.
         self.slice_bytes = slice_bytes
 
     def prepare(self) -> None:
         """Create the directory, and remove any partial files that an interrupted process left behind.
 
-        A partly received snapshot is kept, so that its transfer can resume. Only the process that makes checkpoints
-        may call this.
+        A partially received snapshot is retained so that the transfer can resume. This method must be called only by
+        the process that creates checkpoints.
         """
         self.filesystem.make_directory(self.directory)
         for name in self.filesystem.list_names(self.directory):
             if name.endswith(PARTIAL_SUFFIX) and not name.startswith(INCOMING_PREFIX):
                 self.filesystem.unlink(self.path(name))
-        # An earlier process may have died between a rename and this.
+        # A previous process may have crashed after renaming a file but before syncing the directory.
         self.filesystem.sync_directory(self.directory)
 
     def require_room(self, wanted_bytes: int = 0) -> None:
-        """Check that a copy may use ``wanted_bytes`` more disk space.
+        """Check that there is enough disk space to copy another ``wanted_bytes``.
 
         Raises:
-            OSError: the log and the store need that space.
+            OSError: the copy would use space that is reserved for the log and the store.
         """
         room = self.filesystem.room(self.directory)
         if room < wanted_bytes:
@@ -262,7 +267,7 @@ class CheckpointFiles:
     # --- reading ---------------------------------------------------------------------------------
 
     def names(self) -> tuple[CheckpointName, ...]:
-        """Return the checkpoints' names, oldest first. The list is empty if the directory is missing."""
+        """Return the checkpoint names, oldest first. The result is empty if the directory does not exist."""
         try:
             listed = self.filesystem.list_names(self.directory)
         except FileNotFoundError:
@@ -271,7 +276,7 @@ class CheckpointFiles:
         return tuple(sorted(name for name in found if name is not None))
 
     def open_for_reading(self, name: CheckpointName) -> File:
-        """Open a checkpoint; it stays readable if it is removed meanwhile."""
+        """Open a checkpoint for reading. The open file remains readable even if the checkpoint is removed."""
         return self.filesystem.open(self.path(str(name)), is_read_only=True)
 
     def info(self, name: CheckpointName) -> CheckpointInfo:
@@ -287,7 +292,7 @@ class CheckpointFiles:
             file.close()
 
     def verification(self, name: CheckpointName) -> Verification:
-        """Begin to verify a checkpoint.
+        """Start verifying a checkpoint.
 
         Raises:
             CorruptCheckpoint: the trailer or description is damaged, or the file is from another cluster.
@@ -313,7 +318,7 @@ class CheckpointFiles:
             verification.close()
         return self.info(name)
 
-    # --- making ----------------------------------------------------------------------------------
+    # --- creating --------------------------------------------------------------------------------
 
     def begin(
         self, source: CheckpointSource, *, is_written: bool = True, has_pages: bool = False
@@ -321,15 +326,17 @@ class CheckpointFiles:
         """Start a checkpoint. Only one may be in progress at a time.
 
         Args:
-            source: The store.
-            is_written: The apply actor is running, and must retain the history that `CheckpointDraft.history` needs.
-            has_pages: Write format 1, which needs no encryption keys, regardless of the cluster's version.
+            source: The store to copy.
+            is_written: Whether the apply actor is running. If so, it must retain the revisions that
+                `CheckpointDraft.history` needs.
+            has_pages: Whether to write format 1 regardless of the cluster's version. Format 1 can be written without
+                the encryption keys.
         """
         self.discard_draft()
         return CheckpointDraft(self, source, is_written=is_written, has_pages=has_pages)
 
     def make(self, source: CheckpointSource, *, has_pages: bool = False) -> CheckpointInfo:
-        """Make a checkpoint in one step, creating the directory if necessary. Offline tools use this."""
+        """Create a checkpoint in a single call, for use by offline tools. The directory is created if necessary."""
         self.prepare()
         draft = self.begin(source, is_written=False, has_pages=has_pages)
         while (info := draft.step()) is None:
@@ -337,13 +344,13 @@ class CheckpointFiles:
         return info
 
     def discard_draft(self) -> None:
-        """Remove the remains of an abandoned draft, and recreate the directory if it was removed."""
+        """Remove any abandoned draft file, and recreate the directory if it is missing."""
         self.filesystem.make_directory(self.directory)
         if _DRAFT_NAME in self.filesystem.list_names(self.directory):
             self.filesystem.unlink(self.path(_DRAFT_NAME))
 
     def give_name(self, partial_name: str, name: CheckpointName) -> None:
-        """Durably rename a partial file to its checkpoint name. Its content must be synced and verified.
+        """Durably rename a partial file to its final name. The file must already be synced and verified.
 
         Raises:
             OSError: the rename failed.
@@ -364,14 +371,14 @@ class CheckpointFiles:
         keys: EncryptionKeys | None = None,
         make_store: StoreMaker | None = None,
     ) -> CheckpointInfo:
-        """Restore a checkpoint into an empty store directory, verifying it while it is read.
+        """Restore a checkpoint to an empty store directory, verifying the checkpoint as it is read.
 
-        The file is not synced, because a store is never trusted after an operating system crash. It gets the name that
-        LMDB expects only once it is complete and the digest matches.
+        The store file is not synced, because a store is never trusted after an operating system crash. The file is
+        given the name that LMDB expects only after it is complete and the digest has been verified.
 
         Raises:
-            CorruptCheckpoint: it is damaged; the store directory then has no tables.
-            MissingEncryptionKey: ``keys`` do not decrypt it.
+            CorruptCheckpoint: the checkpoint is damaged. No store file is left in the directory.
+            MissingEncryptionKey: the checkpoint cannot be decrypted with ``keys``.
         """
         info = self.info(name)
         partial = f"{store_directory}/{TABLES_NAME}{PARTIAL_SUFFIX}"
@@ -398,10 +405,11 @@ class CheckpointFiles:
     def oldest_kept(
         self, *, marked_index: Index, keep: int, damaged: Sequence[CheckpointName] = ()
     ) -> CheckpointName | None:
-        """Return the oldest checkpoint to retain, so that ``keep`` marked checkpoints remain.
+        """Return the oldest checkpoint to retain in order to have ``keep`` checkpoints marked in the log.
 
-        Checkpoints above the newest mark do not count, because their marks may still be pending. Neither do those
-        known to be damaged. The result is None if fewer than ``keep`` remain.
+        Checkpoints that are newer than the latest mark in the log are not counted, because their marks may still be
+        pending. Checkpoints that are known to be damaged are not counted either. Return None if there are fewer than
+        ``keep`` eligible checkpoints.
         """
         marked = [name for name in self.names() if name.index <= marked_index]
         whole = [name for name in marked if name not in damaged]
@@ -413,10 +421,10 @@ class CheckpointFiles:
         self.filesystem.sync_directory(self.directory)
 
     def prune(self, oldest: CheckpointName) -> int:
-        """Remove the checkpoints that are older than ``oldest``; return how many were removed."""
+        """Remove all checkpoints older than ``oldest``, and return the number removed."""
         dispensable = [name for name in self.names() if name < oldest]
         for name in dispensable:
-            # A damaged checkpoint may just have been moved aside.
+            # The checkpoint may have just been moved aside because it is damaged.
             with suppress(FileNotFoundError):
                 self.filesystem.unlink(self.path(str(name)))
         if dispensable:
@@ -437,7 +445,7 @@ def read_info(file: ReadableFile, name: CheckpointName, cluster_id: int) -> Chec
         packed = file.pread(trailer.description_bytes, trailer.tables_bytes)
         description = decode_description(packed, name, cluster_id)
         if (description.content is None) != (trailer.version == PAGES_VERSION):
-            raise CorruptCheckpoint(f"the description is not one of format {trailer.version}")  # noqa: TRY301 - gets the name
+            raise CorruptCheckpoint(f"the description does not match format {trailer.version}")  # noqa: TRY301 - gets the name
         return CheckpointInfo(name, description, trailer)
     except CorruptCheckpoint as error:
         raise CorruptCheckpoint(f"{name}: {error.detail}") from None

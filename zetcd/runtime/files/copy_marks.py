@@ -1,6 +1,7 @@
-"""Remembers that a member's store comes from a peer's snapshot, until a comparison has confirmed it.
+"""Tracks whether a member's store came from a snapshot and still has to be verified against its peers.
 
-The mark is an empty file ``copied-INDEX`` beside the checkpoints. `zetcd.core.repair.divergence` explains its use.
+The marker is an empty file named ``copied-INDEX`` in the checkpoint directory. See `zetcd.core.repair.divergence` for
+how it is used.
 """
 
 from __future__ import annotations
@@ -16,7 +17,10 @@ _NAME: Final = re.compile(r"copied-([0-9]+)")
 
 
 def mark_copy(files: CheckpointFiles, index: Index) -> None:
-    """Record that the snapshot at ``index`` was received. `CheckpointFiles.give_name` makes the mark durable."""
+    """Record that the snapshot at ``index`` was received.
+
+    The marker file becomes durable when `CheckpointFiles.give_name` syncs the directory.
+    """
     name, earlier = f"copied-{index}", _marks(files)
     if not earlier:
         files.filesystem.open(files.path(name), is_new=True).close()
@@ -25,15 +29,15 @@ def mark_copy(files: CheckpointFiles, index: Index) -> None:
 
 
 def is_copy(files: CheckpointFiles) -> bool:
-    """Return whether the store comes from a snapshot that no comparison has confirmed yet."""
+    """Return whether the store came from a snapshot and has not yet been verified against other members."""
     return bool(_marks(files))
 
 
 def confirm_copy(files: CheckpointFiles, index: Index) -> None:
-    """Record that the store was correct at ``index``. Later snapshots remain unconfirmed."""
+    """Record that the store has been verified at ``index``. This does not cover any later snapshots."""
     for marked, name in _marks(files).items():
         if marked <= index:
-            # The next comparison tries again.
+            # If the removal fails, it is retried after the next store comparison.
             with suppress(OSError):
                 files.filesystem.unlink(files.path(name))
 

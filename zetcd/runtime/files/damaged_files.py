@@ -1,9 +1,10 @@
 """Moves damaged files aside, and removes them once they are no longer needed.
 
-    <data-dir>/damaged/<part>-<time>/     a store's file, or checkpoints
-    <wal-dir>/damaged/log-<time>/         the segments of a log
+    <data-dir>/damaged/<part>-<time>/     a store file or checkpoints
+    <wal-dir>/damaged/log-<time>/         log segments
 
-The files are only renamed, which is quick and needs no disk space. No process may have them open for writing.
+Files are moved by renaming them, which is fast and requires no additional disk space. They must not be open for writing
+in any process.
 """
 
 from __future__ import annotations
@@ -25,9 +26,10 @@ from zetcd.runtime.files.history_file import read_history_file, write_history_st
 from zetcd.runtime.files.log_scan import PREPARED_NAME, segment_names
 
 DAMAGED_NAME: Final = "damaged"
-#: How long the files of a finished repair are kept.
+#: How long damaged files are retained after a repair.
 _KEPT_SECONDS: Final = 7 * 86_400
-#: Files are kept for this many repairs of each part, because the replacement data may contain the same damage.
+#: Damaged files are retained for this many of the latest repairs of each component. Older files can still be useful
+#: because the replacement data may have the same damage.
 _KEPT_REPAIRS: Final = 3
 
 
@@ -41,12 +43,12 @@ def set_aside(files: FileSystem, directory: str, names: Sequence[str], target: s
 
 
 def set_log_aside(files: FileSystem, directory: str, target: str) -> None:
-    """Move a damaged log aside, so that a new log of the same history can be created.
+    """Move a damaged log aside so that a new log can be created for the same cluster history.
 
-    The member cannot vote until a leader has admitted the new log.
+    The member cannot vote until a leader has admitted it to the quorum with its new log.
 
-    The old log is marked as outdated first, so that the member cannot vote with any part of it that remains after a
-    crash.
+    The old log is first marked as outdated, so that the member cannot vote based on a partial log if it crashes during
+    the move.
     """
     files.make_directory(directory)
     try:
@@ -55,17 +57,21 @@ def set_log_aside(files: FileSystem, directory: str, target: str) -> None:
         log_id, state = 0, HistoryState()
     write_history_state(files, directory, log_id, replace(state, counts_since=0, is_outdated=True))
     prepared = [name for name in files.list_names(directory) if name == PREPARED_NAME]
-    # Move the newest segment first, so that after a crash the last trailer reveals the missing segments.
+    # Move the newest segment first. After a crash, the trailer of the last remaining segment then shows that segments
+    # are missing.
     set_aside(files, directory, [*prepared, *reversed(segment_names(files, directory))], target)
 
 
 def has_later_format(files: FileSystem, directory: str) -> bool:
-    """Return whether a later release has written to the log in ``directory``. Such a log is not damaged."""
+    """Return whether a newer release has written to the log in ``directory``. This does not count as damage."""
     return _later_header(files, directory) is not None
 
 
 def refuse_later_format(files: FileSystem, directory: str) -> None:
-    """Raise `WalCorruption`, naming the segment and its format, if a later release has written to the log."""
+    """Raise `WalCorruption` if a newer release has written to the log.
+
+    The error message identifies the segment and its format.
+    """
     if (found := _later_header(files, directory)) is not None:
         decode_segment_header(*found)
 
@@ -81,9 +87,12 @@ def _later_header(files: FileSystem, directory: str) -> tuple[bytes, str] | None
 
 
 def remove_dispensable(parent: Path, now: float) -> list[Path]:
-    """Remove damaged files below ``parent`` that are superseded, a week old, or too large for the free space.
+    """Clean up the damaged files under ``parent``.
 
-    Call this only while no repair is running. It returns the removed paths; ``now`` is Unix time in seconds.
+    Files are removed if they are superseded, over a week old, or too large for the remaining disk space.
+
+    Return the paths that were removed. ``now`` is a Unix timestamp in seconds. This function must not be called during
+    a repair.
     """
     kept = sorted(each for each in (parent / DAMAGED_NAME).glob("*-*") if each.is_dir())
     parts = groupby(kept, lambda each: each.name.partition("-")[0])

@@ -1,4 +1,4 @@
-"""Error messages for a disk that refuses a write or lacks space for a copy, with advice on what to do."""
+"""Error messages and suggested fixes for failed disk writes and insufficient disk space."""
 
 from __future__ import annotations
 
@@ -7,28 +7,30 @@ import os
 from typing import Final
 
 _ADVICE: Final = {
-    errno.ENOSPC: "free some disk space, then start the member again",
-    errno.EDQUOT: "raise the disk quota or free some disk space, then start the member again",
-    errno.EFBIG: "raise the limit on the size of files (ulimit -f, LimitFSIZE=), then start the member again",
-    errno.EROFS: "find the cause in the kernel's log, mount the file system read-write, then start the member again",
+    errno.ENOSPC: "free up disk space, then restart the member",
+    errno.EDQUOT: "increase the disk quota or free up disk space, then restart the member",
+    errno.EFBIG: "increase the file size limit (ulimit -f, LimitFSIZE=), then restart the member",
+    errno.EROFS: "check the kernel log for the cause, remount the file system read-write, then restart the member",
 }
 
 
 def described(error: OSError) -> str:
-    """Return an error's text, followed by advice if there is any."""
+    """Return the error message, followed by a suggested fix if one is known."""
     advice = _ADVICE.get(error.errno or 0)
     return f"{error}; {advice}" if advice else str(error)
 
 
 def no_room(path: str, wanted_bytes: int, room_bytes: int) -> OSError:
-    """Return the error that is raised when a copy would use disk space reserved for the log and the store.
+    """Return the error to raise when a copy would use disk space that is reserved for the log and the store.
 
     Args:
-        path: Where the copy is made.
-        wanted_bytes: The space needed; 0 if a running copy must be abandoned.
+        path: The destination of the copy.
+        wanted_bytes: The space required, or 0 if a copy in progress must be aborted.
         room_bytes: The space available.
     """
-    reason = f"{os.strerror(errno.ENOSPC)}: log and store need the remaining space"
+    reason = (
+        f"{os.strerror(errno.ENOSPC)}: the remaining space is reserved for the log and the store"
+    )
     if wanted_bytes:
-        reason += f" except for {max(0, room_bytes)} bytes, and a copy needs {wanted_bytes}"
+        reason += f" (the copy requires {wanted_bytes} bytes, but only {max(0, room_bytes)} are unreserved)"
     return OSError(errno.ENOSPC, reason, path)

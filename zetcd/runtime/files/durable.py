@@ -1,7 +1,8 @@
-"""Files and directories; the log's only interface to the operating system.
+"""File and directory operations. The log accesses the operating system only through this module.
 
-This module must never retry: any failure raises `OSError`, and the caller ends the process. After a failed
-fdatasync, Linux may mark lost pages as clean, so a second attempt would falsely succeed.
+This module must never retry an operation. Every failure raises `OSError`, and the caller terminates the process. After
+a failed fdatasync, Linux may mark the unwritten pages as clean, so a retry would report success even though data was
+lost.
 """
 
 from __future__ import annotations
@@ -13,24 +14,27 @@ import sys
 from pathlib import Path
 from typing import Final, Protocol
 
-#: The modes of data directories and files, which give access only to the owner.
+#: The permissions for data directories and files. Only the owner has access.
 DIRECTORY_MODE: Final = 0o700
 FILE_MODE: Final = 0o600
-#: Copies must leave one twentieth of the disk free for the log and the store.
+#: Copies of the store must leave 1/20 of the disk free, so that the log and the store can grow.
 _RESERVE_SHARE: Final = 20
-#: The upper limit on that reserved space.
+#: The maximum amount of disk space to reserve for the log and the store.
 _RESERVE_BYTES_MAX: Final = 64 * 1024 * 1024
 
 
 class ReadFailed(OSError):
-    """A read ended with EIO. Unlike a failed write it has changed nothing, and may succeed later."""
+    """Raised when a read fails with EIO.
+
+    Unlike a failed write, a failed read has no side effects and may succeed if it is retried later.
+    """
 
 
 class ReadableFile(Protocol):
     """A file that is open for reading."""
 
     def pread(self, size: int, offset: int) -> bytes:
-        """Return up to ``size`` bytes from ``offset``; fewer only at the end of the file."""
+        """Read ``size`` bytes at ``offset``. The result is shorter only if the end of the file is reached."""
         ...
 
     def size(self) -> int:
@@ -38,7 +42,7 @@ class ReadableFile(Protocol):
         ...
 
     def close(self) -> None:
-        """Close the file; it must not be used afterwards."""
+        """Close the file. It must not be used afterward."""
         ...
 
 
@@ -46,21 +50,21 @@ class File(ReadableFile, Protocol):
     """An open file."""
 
     def pwrite(self, content: bytes, offset: int) -> None:
-        """Write all of ``content`` at ``offset``. It is durable only after `fdatasync`."""
+        """Write all of ``content`` at ``offset``. The data is not durable until `fdatasync` is called."""
         ...
 
     def fdatasync(self) -> None:
-        """Make content and size durable."""
+        """Make the file's contents and size durable."""
         ...
 
     def preallocate(self, size: int) -> None:
-        """Make the file at least ``size`` bytes long and reserve them; new bytes read as zero."""
+        """Allocate disk space for ``size`` bytes, extending the file with zeros if necessary."""
         ...
 
     def drop_cache(self, offset: int = 0, size: int = 0) -> None:
-        """Evict a range from the page cache, as far as possible. A size of 0 means the rest of the file.
+        """Try to evict a range from the page cache. A size of 0 means the rest of the file.
 
-        Writeback of the range's dirty pages starts, but is not waited for.
+        This starts writeback of any dirty pages in the range, but does not wait for it to complete.
         """
         ...
 
@@ -69,11 +73,11 @@ class FileSystem(Protocol):
     """The interface for accessing files and directories by path."""
 
     def make_directory(self, path: str) -> None:
-        """Create ``path`` and any missing parents, with access for the owner only."""
+        """Create ``path`` and any missing parent directories with owner-only permissions."""
         ...
 
     def open(self, path: str, *, is_new: bool = False, is_read_only: bool = False) -> File:
-        """Open an existing file, or make a new one that must not exist."""
+        """Open an existing file, or if ``is_new`` is set, create a file that must not already exist."""
         ...
 
     def list_names(self, directory: str) -> list[str]:
@@ -81,34 +85,38 @@ class FileSystem(Protocol):
         ...
 
     def rename(self, old_path: str, new_path: str) -> None:
-        """Rename a file; durable after `sync_directory`."""
+        """Rename a file. The change is not durable until `sync_directory` is called."""
         ...
 
     def unlink(self, path: str) -> None:
-        """Remove a file; durable after `sync_directory`."""
+        """Remove a file. The change is not durable until `sync_directory` is called."""
         ...
 
     def sync_directory(self, path: str) -> None:
-        """Make the names in ``path`` durable."""
+        """Make the directory entries in ``path`` durable."""
         ...
 
     def room(self, path: str) -> int:
-        """Return the bytes available for copies on the disk of ``path``; negative if the reserve is in use."""
+        """Return the number of bytes available for copies on the disk that contains ``path``.
+
+        The result is negative if some of the reserved space is already in use.
+        """
         ...
 
     def lock(self, path: str) -> File:
-        """Lock the file ``path`` exclusively until the returned file is closed. It is created if missing.
+        """Lock ``path`` exclusively, creating it if necessary. Closing the returned file releases the lock.
 
         Raises:
-            BlockingIOError: another process holds it.
+            BlockingIOError: another process holds the lock.
         """
         ...
 
 
 def room_for_copies(disk: os.statvfs_result) -> int:
-    """Return how much disk space checkpoints, snapshots and defragmentations may use.
+    """Return how much disk space is available for checkpoints, snapshots and defragmentation.
 
-    Space is reserved for the log's next segment and the store's next pages, without which the member stops.
+    Some space is reserved for the next log segment and for new store pages, because the member stops if it cannot
+    allocate them.
     """
     if not disk.f_blocks:
         # The file system does not report its size.
@@ -118,7 +126,7 @@ def room_for_copies(disk: os.statvfs_result) -> int:
 
 
 class OSFile:
-    """A file of the operating system."""
+    """A file backed by an operating system file descriptor."""
 
     __slots__ = ("_descriptor", "_path")
 
@@ -130,8 +138,8 @@ class OSFile:
     def pwrite(self, content: bytes, offset: int) -> None:
         written = os.pwrite(self._descriptor, content, offset)
         if written != len(content):
-            # A short write means that the disk is full or failing. The rest is not retried.
-            raise OSError(errno.ENOSPC, f"wrote {written} of {len(content)} bytes")
+            # A short write means that the disk is full or failing, so do not try to write the rest.
+            raise OSError(errno.ENOSPC, f"wrote only {written} of {len(content)} bytes")
 
     def pread(self, size: int, offset: int) -> bytes:
         try:
@@ -162,9 +170,9 @@ class OSFile:
         os.posix_fallocate(self._descriptor, 0, size)
 
     def drop_cache(self, offset: int = 0, size: int = 0) -> None:
-        """Evict a range from the page cache, as far as possible. A size of 0 means the rest of the file.
+        """Try to evict a range from the page cache. A size of 0 means the rest of the file.
 
-        Writeback of the range's dirty pages starts, but is not waited for.
+        This starts writeback of any dirty pages in the range, but does not wait for it to complete.
         """
         os.posix_fadvise(self._descriptor, offset, size, os.POSIX_FADV_DONTNEED)
 
@@ -176,7 +184,7 @@ class OSFile:
 
 
 class OSFileSystem:
-    """The operating system's file system."""
+    """The `FileSystem` implementation that uses real system calls."""
 
     def make_directory(self, path: str) -> None:
         directory = Path(path)
@@ -216,10 +224,10 @@ class OSFileSystem:
         return room_for_copies(os.statvfs(path))
 
     def lock(self, path: str) -> OSFile:
-        """Lock the file ``path`` exclusively until the returned file is closed. It is created if missing.
+        """Lock ``path`` exclusively, creating it if necessary. Closing the returned file releases the lock.
 
         Raises:
-            BlockingIOError: another process holds it.
+            BlockingIOError: another process holds the lock.
         """
         descriptor = os.open(path, os.O_RDWR | os.O_CREAT | os.O_CLOEXEC, FILE_MODE)
         try:

@@ -1,6 +1,7 @@
 """Detects etcd's files in a data directory, and explains how to import them.
 
-A member that ignored them would look healthy but be empty, and controllers would act as if all keys were deleted.
+A member that ignored etcd's files would appear healthy but have no data, and controllers would behave as if every key
+had been deleted.
 """
 
 from __future__ import annotations
@@ -24,7 +25,8 @@ from zetcd.errors import CorruptSnapshot, DataDirMismatch
 _STORE: Final = Path("member/snap/db")
 #: The path of etcd's log within its data directory.
 _LOG: Final = Path("member/wal")
-#: The subdirectory that the suggested command imports into. The data directory may be a container's only volume.
+#: The destination of the suggested import command. It is a subdirectory because the data directory may be the
+#: container's only volume.
 _IMPORTED: Final = "zetcd"
 
 
@@ -32,18 +34,18 @@ def refuse_data_of_etcd(config: Config) -> None:
     """Refuse to create an empty log in a directory that contains etcd's data.
 
     Raises:
-        DataDirMismatch: etcd's files exist; the message has the command that imports them.
+        DataDirMismatch: etcd's files were found. The message includes the command to import them.
     """
     data_dir, wal_dir = Path(config.data_dir), Path(config.wal_dir)
     if holds_log(config.wal_dir):
         return
     if (data_dir / _STORE).exists() or _has_log(data_dir / _LOG):
-        raise DataDirMismatch(f"data-dir {data_dir} holds the data of an etcd. {_advice(config)}")
+        raise DataDirMismatch(f"data-dir {data_dir} contains etcd data. {_advice(config)}")
     if _has_log(wal_dir):
         raise DataDirMismatch(
-            f"wal-dir {wal_dir} holds the log of an etcd, but data-dir {data_dir} does not hold its "
-            "member/snap/db. Find the data directory of that etcd and take it over with: zetcdutl import "
-            "DIRECTORY; or name an empty wal-dir"
+            f"wal-dir {wal_dir} contains an etcd log, but data-dir {data_dir} does not contain the matching "
+            "member/snap/db. Either specify an empty wal-dir, or find etcd's data directory and import it with: "
+            "zetcdutl import DIRECTORY"
         )
 
 
@@ -54,10 +56,10 @@ def _has_log(directory: Path) -> bool:
 
 
 def _advice(config: Config) -> str:
-    """Return import instructions that put all members of the etcd cluster into the same new cluster.
+    """Return instructions for importing every etcd member into a single new cluster.
 
-    The members are read from etcd's store, because the ``initial-…`` settings are unreliable. etcd ignores them after
-    the first start, and kubeadm lists only the members that existed before this one.
+    The member list is read from etcd's store because the ``initial-…`` settings are unreliable. etcd ignores those
+    settings after its first startup, and kubeadm lists only the members that existed when this member joined.
     """
     voters = _voters(Path(config.data_dir) / _STORE)
     urls = sorted(config.initial_advertise_peer_urls)
@@ -67,8 +69,8 @@ def _advice(config: Config) -> str:
         return _command(config, name, initial_cluster_of(voters), _token(config, voters))
     if own is None and config.initial_cluster_state == "existing":
         return (
-            f"Its store lists no voter at {', '.join(urls)}, and initial-cluster may not name all members. "
-            "Run zetcdutl import on every member with the same --initial-cluster, which names all of them"
+            f"The etcd store does not list a voter at {', '.join(urls)}, and initial-cluster may be incomplete. "
+            "Run zetcdutl import on every member, passing the same complete member list to --initial-cluster"
         )
     return _command(config, config.name, config.initial_cluster, config.initial_cluster_token)
 
@@ -76,7 +78,7 @@ def _advice(config: Config) -> str:
 def _voters(store: Path) -> tuple[EtcdMember, ...]:
     """Return the voters in etcd's store.
 
-    If the store is unreadable, the result is empty, and the import reports the error later.
+    If the store is unreadable, return an empty tuple and leave it to the import to report the error.
     """
     try:
         with store.open("rb") as file:
@@ -87,7 +89,7 @@ def _voters(store: Path) -> tuple[EtcdMember, ...]:
 
 
 def _token(config: Config, voters: tuple[EtcdMember, ...]) -> str:
-    """Return a cluster token that all members agree on, even if they were configured with different ones."""
+    """Return a cluster token that is the same on all members, even if their configured tokens differ."""
     token = config.initial_cluster_token
     are_founders = all(each.id == member_id_of(each.peer_urls, token) for each in voters)
     return token if are_founders else Config().initial_cluster_token
@@ -101,5 +103,7 @@ def _command(config: Config, name: str, initial_cluster: str, token: str) -> str
     words += ["--initial-advertise-peer-urls", ",".join(config.initial_advertise_peer_urls)]
     text = shlex.join(words)
     if len(parse_initial_cluster(initial_cluster)) > 1:
-        text += "   (on every member, and from a copy of the same member's directory)"
-    return f"Take it over with: {text}   and start with data-dir {data_dir / _IMPORTED}"
+        text += (
+            "   (run this on every member, each time using a copy of the same member's directory)"
+        )
+    return f"To import the data, run: {text}   and then start with data-dir {data_dir / _IMPORTED}"

@@ -1,8 +1,8 @@
 """Checks that the configured data directories are usable.
 
-A missing directory is created with access for this user only. An existing one may be a symlink, a group-owned volume,
-or owned by another user, as long as the member can write to it. If only the member uses the directory, other users'
-permissions are removed. Otherwise a warning suggests the command that removes them.
+A missing directory is created with owner-only permissions. An existing directory may be a symlink or a group-owned
+volume, or may belong to another user, as long as the member can write to it. If the directory is used only by the
+member, access for other users is revoked automatically. Otherwise, a warning shows the command to revoke it.
 """
 
 from __future__ import annotations
@@ -20,21 +20,21 @@ from zetcd.errors import DataDirMismatch
 from zetcd.runtime.files.durable import OSFileSystem
 
 _OTHERS: Final = 0o077
-#: The names that a member creates in its directories.
+#: The files and subdirectories that a member creates in its directories.
 _OWN_NAMES: Final = ("incarnation", "lock", "wal", "db", "member")
-#: Other names that do not indicate that the directory is shared with another program.
+#: Additional file names that are ignored when checking whether another program uses the directory.
 _HARMLESS_NAMES: Final = ("history", "run", "fixtures", "authorities.json", "lost+found")
 
 
 def take_directory(path: Path, key: str) -> None:
-    """Create ``path`` and its parents, or check that this user can store data in the existing directory.
+    """Create ``path`` and its parents, or if it exists, check that the current user can store data in it.
 
     Args:
-        path: the directory.
-        key: name of the setting it comes from.
+        path: the directory to create or check.
+        key: the name of the setting that specifies the directory.
 
     Raises:
-        DataDirMismatch: the directory cannot be created or used; the message suggests a command.
+        DataDirMismatch: the directory cannot be created or used. The message suggests a command to fix the problem.
     """
     if os.path.lexists(path):
         _check_kind(path, key)
@@ -45,7 +45,7 @@ def take_directory(path: Path, key: str) -> None:
         OSFileSystem().make_directory(str(path))
     except OSError as error:
         raise DataDirMismatch(
-            f"{key} {path} cannot be created: {error.strerror}; name another one, or type: mkdir -p "
+            f"{key} {path} cannot be created: {error.strerror}; specify a different directory, or run: mkdir -p "
             f"{path} && chown {os.geteuid()} {path}"
         ) from error
 
@@ -55,28 +55,28 @@ def _check_kind(path: Path, key: str) -> None:
         return
     if path.is_symlink() and not path.exists():
         raise DataDirMismatch(
-            f"{key} {path} is a link to {path.readlink()}, which does not exist; mount that disk, or "
-            f"type: mkdir -p {path.resolve()}"
+            f"{key} {path} is a symlink to {path.readlink()}, which does not exist; mount the target disk, or "
+            f"run: mkdir -p {path.resolve()}"
         )
-    raise DataDirMismatch(f"{key} {path} is not a directory; name another one")
+    raise DataDirMismatch(f"{key} {path} is not a directory; specify a different path")
 
 
 def _check_access(path: Path, key: str) -> None:
-    """Refuse a directory that this user cannot write to, before an actor fails on it."""
+    """Reject a directory that the current user cannot write to, rather than letting an actor fail later."""
     for each in _own_files(path):
         if os.access(each, os.R_OK | os.W_OK, effective_ids=True):
             continue
         found = each.stat()
         user = os.geteuid()
         raise DataDirMismatch(
-            f"{key} {path}: user {user} cannot write to {each}, which belongs to user {found.st_uid} and "
-            f"has mode {stat.S_IMODE(found.st_mode):04o}; run as that user, or type: "
-            f"chown -R {user} {path.resolve()}"
+            f"{key} {path}: user {user} cannot write to {each}, which is owned by user {found.st_uid} and has "
+            f"mode {stat.S_IMODE(found.st_mode):04o}; start zetcd as the owner, or run: chown -R {user} "
+            f"{path.resolve()}"
         )
 
 
 def _own_files(path: Path) -> Iterator[Path]:
-    """Yield the directory and all paths in it that a member created, with parents before their children."""
+    """Yield the directory and everything that a member has created in it, parents first."""
     yield path
     yield from path.glob("*.wal")
     for name in _OWN_NAMES:
@@ -113,6 +113,6 @@ def _keep_others_out(path: Path, key: str) -> None:
 
 
 def _is_for_a_member(path: Path) -> bool:
-    """Return whether a directory is empty or holds only a member's files."""
+    """Return whether a directory is empty or contains only a member's files."""
     known = (*_OWN_NAMES, *_HARMLESS_NAMES)
     return all(each.name in known or each.suffix == ".wal" for each in path.iterdir())

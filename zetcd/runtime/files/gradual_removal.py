@@ -1,10 +1,12 @@
-"""Frees the blocks of removed files a few at a time.
+"""Frees the disk blocks of deleted files gradually.
 
-A file system frees all of a file's blocks when its last user closes it. This delays the log's fdatasync, by 30 ms for
-64 MiB on ext4 with ``discard``. The file is therefore unlinked at once, but kept open and truncated in steps. If the
-process exits, the kernel frees the rest.
+When the last descriptor for a deleted file is closed, the file system frees all of its blocks at once. This delays the
+log's fdatasync, for example by 30 ms for a 64 MiB file on ext4 with ``discard``. To avoid the delay, the file is
+unlinked immediately but kept open, and is then truncated in small steps. If the process exits, the kernel frees the
+remaining blocks.
 
-A file must never be truncated while it could still be read through another name or descriptor, or after a power loss.
+A file must never be truncated if it is still accessible through another link or descriptor, or if it could reappear
+after a power failure.
 """
 
 from __future__ import annotations
@@ -21,14 +23,17 @@ from zetcd.runtime.files.durable import OSFileSystem, room_for_copies
 
 STEP_BYTES: Final = 1024 * 1024
 _PAUSE_SECONDS: Final = 0.02
-#: The limit on files that are queued for shrinking. Further files are freed at once.
+#: The maximum number of files that can be queued for truncation. Any additional files are freed immediately.
 FILES_MAX: Final = 16
-#: A file is freed at once if the disk has less free space than this plus the file's size.
+#: A file is freed immediately if the available disk space is less than this value plus the file's size.
 _ROOM_BYTES_MIN: Final = 1024 * 1024 * 1024
 
 
 class GradualFileSystem(OSFileSystem):
-    """A file system that frees removed files gradually. Its owner calls `advance` once a turn."""
+    """A file system that frees the space used by deleted files gradually.
+
+    The caller must invoke `advance` once per event loop iteration.
+    """
 
     def __init__(self, room_bytes_min: int = _ROOM_BYTES_MIN) -> None:
         self._room_bytes_min = room_bytes_min
@@ -36,7 +41,7 @@ class GradualFileSystem(OSFileSystem):
         self._next_step = 0.0
 
     def unlink(self, path: str) -> None:
-        """Remove a file. The blocks of a large one are freed later."""
+        """Remove a file. If the file is large, its blocks are freed later."""
         try:
             descriptor = os.open(path, os.O_RDWR | os.O_CLOEXEC | os.O_NOFOLLOW)
         except OSError:
@@ -47,13 +52,16 @@ class GradualFileSystem(OSFileSystem):
             super().unlink(path)
             has_place = len(self._descriptors) < FILES_MAX
             if has_place and self._next_size(descriptor) and _is_last_user(descriptor):
-                # Sync first, or a power loss could bring the file back truncated.
+                # Sync the directory first. Otherwise, the truncated file could reappear after a power failure.
                 self.sync_directory(str(Path(path).parent))
                 self._descriptors.append(descriptor)
                 at_once.pop_all()
 
     def advance(self, now: float, pause_seconds: float = 0.0) -> None:
-        """Shrink the oldest file by one step if that is due, and then pause for at least ``pause_seconds``."""
+        """Truncate the oldest file by one step, if a step is due.
+
+        The next step is scheduled at least ``pause_seconds`` later.
+        """
         if now < self.wake_at():
             return
         self._next_step = now + max(_PAUSE_SECONDS, pause_seconds)
@@ -70,7 +78,7 @@ class GradualFileSystem(OSFileSystem):
         return self._next_step if self._descriptors else float("inf")
 
     def _next_size(self, descriptor: int) -> int:
-        """Return the size to which a file is truncated in this step."""
+        """Return the size to truncate a file to in the next step."""
         size = os.fstat(descriptor).st_size
         has_room = room_for_copies(os.fstatvfs(descriptor)) >= self._room_bytes_min + size
         return max(0, size - STEP_BYTES) if has_room else 0
@@ -79,7 +87,7 @@ class GradualFileSystem(OSFileSystem):
 def _is_last_user(descriptor: int) -> bool:
     """Return whether a file is unlinked and not open elsewhere. The check uses a write lease; see fcntl(2)."""
     try:
-        # Breaking a lease sends a signal, and the default signal would kill the process.
+        # The kernel sends a signal when a lease is broken, and the default signal would kill the process.
         fcntl.fcntl(descriptor, fcntl.F_SETSIG, signal.SIGURG)
         fcntl.fcntl(descriptor, fcntl.F_SETLEASE, fcntl.F_WRLCK)
         fcntl.fcntl(descriptor, fcntl.F_SETLEASE, fcntl.F_UNLCK)

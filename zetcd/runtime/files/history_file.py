@@ -1,9 +1,9 @@
 """Reads and writes the ``history`` file, which records the cluster history that the log belongs to.
 
-A separate file is used because versions 0.1.0 and 0.2.0 ignore it, so it survives a rollback. It contains the log id,
-so it does not apply to another log that an old version created in the same directory. The file also records this
-member's promises, which no other member could restore. A second copy is therefore kept, and is read if the file is
-damaged or missing.
+This state is stored in a separate file that versions 0.1.0 and 0.2.0 ignore, so it survives a rollback. The file
+includes the log id so that it is not applied to a different log that an old version created in the same directory. The
+file also records the promises that this member has made, which cannot be recovered from any other member. A second copy
+is therefore maintained in case the first is damaged or missing.
 """
 
 from __future__ import annotations
@@ -29,7 +29,9 @@ _decode: Final = decoder_of(tuple[int, HistoryState]).decode
 
 
 def read_history(filesystem: FileSystem, directory: str) -> History:
-    """Return the history of the log in ``directory``, with id 0 if it has none. The member may be running.
+    """Return the cluster history that the log in ``directory`` belongs to.
+
+    The history id is 0 if none is recorded. This is safe to call while the member is running.
 
     Raises:
         WalCorruption: the file is damaged.
@@ -48,7 +50,7 @@ def read_history_state(filesystem: FileSystem, directory: str, log_id: int) -> H
 
 
 def read_history_file(filesystem: FileSystem, directory: str) -> tuple[int, HistoryState]:
-    """Return the stored log id and history state. Raises the same errors as `read_history`."""
+    """Return the stored log id and history state. This raises the same exceptions as `read_history`."""
     path = f"{directory}/{HISTORY_NAME}"
     failures: list[ReadFailed] = []
     content = _content(filesystem, path, failures)
@@ -60,15 +62,17 @@ def read_history_file(filesystem: FileSystem, directory: str) -> tuple[int, Hist
     if content is None or not _is_whole(content):
         if failures:
             raise failures[0]
-        raise WalCorruption(f"{path} fails its checksum or is missing, and so is its copy")
+        raise WalCorruption(
+            f"neither {path} nor its copy is usable: each is missing or has an invalid checksum"
+        )
     try:
         return _decode(content[len(_MAGIC) : -_CRC_BYTES])
     except DECODE_ERRORS as error:
-        raise WalCorruption(f"{path} does not decode: {error}") from None
+        raise WalCorruption(f"{path} cannot be decoded: {error}") from None
 
 
 def has_equal_copies(filesystem: FileSystem, directory: str) -> bool:
-    """Return whether the file and its copy are the same; if not, both should be written again."""
+    """Return whether the history file and its copy are identical. If not, both should be rewritten."""
     first, second = (_content(filesystem, f"{directory}/{name}", []) for name in _NAMES)
     return first == second
 
@@ -81,7 +85,7 @@ def write_history_state(
     *,
     is_synced: bool = True,
 ) -> None:
-    """Replace the file and its copy, each atomically."""
+    """Replace the history file and its copy. Each replacement is atomic."""
     draft = f"{directory}/{HISTORY_DRAFT_NAME}"
     if HISTORY_DRAFT_NAME in filesystem.list_names(directory):
         filesystem.unlink(draft)
@@ -96,7 +100,7 @@ def write_history_state(
 
 
 def remove_history(filesystem: FileSystem, directory: str) -> None:
-    """Remove the history files of an earlier log."""
+    """Remove any history files left over from a previous log."""
     for name in filesystem.list_names(directory):
         if name in _NAMES:
             filesystem.unlink(f"{directory}/{name}")

@@ -1,7 +1,7 @@
-"""Stores a checkpoint that a peer is sending, so that the transfer can resume, and verifies it.
+"""Stores and verifies a checkpoint received from a peer, with support for resuming the transfer.
 
-The file's name identifies the checkpoint and its content, so that a later process can resume the transfer. The file
-may hold anything after an operating system crash, so its digest is verified before it becomes a checkpoint.
+The file name includes the checkpoint's name and digest so that the transfer can be resumed after a restart. The file
+may contain garbage after an operating system crash, so the digest is verified before the file is used as a checkpoint.
 """
 
 from __future__ import annotations
@@ -21,15 +21,16 @@ _NAME: Final = re.compile(
     + re.escape(PARTIAL_SUFFIX),
     re.ASCII,
 )
-#: Flush after this many bytes, so that the log's fdatasync never waits for the whole file.
+#: The number of bytes between flushes. Regular flushing ensures that the log's fdatasync never has to wait for the
+#: entire file to be written.
 _FLUSH_BYTES: Final = 4 * 1024 * 1024
 
 
 class IncomingCheckpoint:
-    """One checkpoint that is being received."""
+    """A checkpoint that is being received from a peer."""
 
     def __init__(self, files: CheckpointFiles, name: CheckpointName) -> None:
-        """Find any partial download of checkpoint ``name``, and remove partial downloads of other checkpoints."""
+        """Resume any partial download of checkpoint ``name``, and delete all other partial downloads."""
         self._files = files
         self.name = name
         self._file: File | None = None
@@ -53,8 +54,8 @@ class IncomingCheckpoint:
         self._file_name = found
         self._digest = bytes.fromhex(match[3])
         self._file = self._files.filesystem.open(self._files.path(found))
-        # After a failed sync, an earlier process's writes may exist only in the page cache. The digest must be
-        # computed from what is on the disk.
+        # If a previous process failed to sync, its writes may exist only in the page cache. The digest must be computed
+        # from the data that is actually on disk.
         self._file.fdatasync()
         self._file.drop_cache()
         self._length = self._file.size()
@@ -77,7 +78,7 @@ class IncomingCheckpoint:
             self._file = self._files.filesystem.open(self._files.path(name), is_new=True)
             self._file_name = name
             self._digest = received.digest
-        assert received.offset == self._length, "chunks are appended in order"
+        assert received.offset == self._length, "chunks must be appended in order"
         self._file.pwrite(received.body, received.offset)
         self._length += len(received.body)
         if self._length - self._flushed >= _FLUSH_BYTES:
@@ -101,7 +102,9 @@ class IncomingCheckpoint:
             assert self._file is not None, "nothing has been received"
             info = read_info(self._file, self.name, self._files.cluster_id)
             if info.digest != digest:
-                raise CorruptCheckpoint(f"{self.name}: it is not the file that was announced")
+                raise CorruptCheckpoint(
+                    f"{self.name}: the received file does not match the digest that the sender announced"
+                )
             own = self._files.filesystem.open(self._files.path(self._file_name), is_read_only=True)
             self._verification = Verification(own, info, self._files.slice_bytes)
         return not self._verification.step()

@@ -1,7 +1,7 @@
-"""Reads a range of entries from the log's segments, a window at a time.
+"""Reads a range of entries from the log segments, one buffer at a time.
 
-The reader never writes. Beyond the requested entries, it reads at most the distance between two positions of the
-`LogIndex`, plus one batch.
+The reader never modifies the log. The amount of extra data that it reads is limited to the distance between two
+adjacent `LogIndex` positions, plus one batch.
 """
 
 from __future__ import annotations
@@ -27,7 +27,7 @@ from zetcd.messages.raft import LogEntry
 from zetcd.runtime.files.durable import File, FileSystem
 from zetcd.runtime.files.log_scan import read_padded
 
-#: Bytes read from the disk at once while looking for entries.
+#: The number of bytes to read from disk at a time when searching for entries.
 READ_BYTES: Final = 128 * 1024
 #: A batch of at least this size is cached, so that consecutive reads decode it only once.
 _LARGE_BATCH_BYTES: Final = 2 * 1024 * 1024
@@ -38,40 +38,40 @@ class Segment:
     """A log segment that has not been released yet."""
 
     header: SegmentHeader
-    #: `SegmentHeader.seed`, computed once.
+    #: The cached value of `SegmentHeader.seed`.
     seed: int
     #: The position after the segment's last batch.
     end: Cursor
 
 
 class LogReader:
-    """Reads entries; keeps at most one segment file open."""
+    """Reads log entries, keeping at most one segment file open at a time."""
 
     __slots__ = ("_directory", "_file", "_filesystem", "_number", "_segments", "large_batch")
 
     def __init__(
         self, filesystem: FileSystem, directory: str, segments: Mapping[int, Segment]
     ) -> None:
-        """``segments`` maps numbers to segments, and the caller keeps it up to date."""
+        """Create a reader. The caller must keep ``segments``, which is keyed by segment number, up to date."""
         self._filesystem = filesystem
         self._directory = directory
         self._segments = segments
         self._file: File | None = None
-        #: Segment that ``_file`` belongs to.
+        #: The number of the segment that is open in ``_file``.
         self._number = -1
-        #: The location and entries of the last batch that was read, if it is large. Large batches form while the disk
-        #: is stalled, and each takes many reads to consume.
+        #: The location and entries of the most recently read batch, cached only if the batch is large. Large batches
+        #: build up during disk stalls, and it takes many reads to consume one.
         self.large_batch: tuple[Location, tuple[LogEntry, ...]] | None = None
 
     def read(
         self, index: LogIndex, low: Index, high: Index, bytes_max: int
     ) -> tuple[LogEntry, ...]:
-        """Return entries ``[low, high)``, which must exist; fewer if they exceed ``bytes_max``."""
+        """Return the entries in ``[low, high)``, stopping early at ``bytes_max``. The entries must exist."""
         collected: list[LogEntry] = []
         size = 0
         walk = _Walk(self, index.locate(low))
         while low < high:
-            # Jump over batches whose entries were overwritten later on.
+            # Skip batches whose entries have since been overwritten.
             walk.skip_to(index.locate(low))
             for entry in walk.next_entries(low):
                 # Skip overwritten entries, which have the same index but a different term.
@@ -86,17 +86,19 @@ class LogReader:
 
     @property
     def last_segment(self) -> int:
-        """The number of the segment at which the last read ended or failed."""
+        """The number of the segment in which the most recent read finished or failed."""
         return self._number
 
     def segment(self, number: int) -> Segment:
         segment = self._segments.get(number)
         if segment is None:
-            raise InvariantViolation(f"an entry of the log is in no segment up to {number}")
+            raise InvariantViolation(
+                f"a log entry was not found in any segment up to segment {number}"
+            )
         return segment
 
     def pread(self, number: int, size: int, offset: int) -> bytes:
-        """Return bytes of a segment."""
+        """Read ``size`` bytes at ``offset`` from the given segment."""
         if self._file is None or self._number != number:
             self.close()
             name = self._segments[number].header.name
@@ -113,7 +115,7 @@ class LogReader:
 
 
 class _Walk:
-    """Iterates forwards over the log's batches."""
+    """Iterates over the log's batches in order."""
 
     __slots__ = ("_base", "_location", "_reader", "_window")
 
@@ -135,7 +137,7 @@ class _Walk:
         self._location = location
 
     def next_entries(self, index: Index) -> tuple[LogEntry, ...]:
-        """Consume the next batch, and return any of its entries from ``index`` on."""
+        """Consume the next batch, and return any entries that it contains from ``index`` onward."""
         number, offset = self._location
         segment = self._reader.segment(number)
         if offset >= segment.end.offset:
@@ -144,7 +146,7 @@ class _Walk:
         self._fill(BATCH_ALIGNMENT_BYTES, segment)
         header = decode_batch_header(self._window, offset - self._base, segment.seed)
         if header is None:
-            raise self._error(segment, "the batch header fails its checksum")
+            raise self._error(segment, "the batch header has an invalid checksum")
         entries: tuple[LogEntry, ...] = ()
         if header.first_index and header.first_index <= index <= header.last_index:
             entries = self._batch_entries(header, segment, index)
@@ -154,7 +156,7 @@ class _Walk:
     def _batch_entries(
         self, header: BatchHeader, segment: Segment, index: Index
     ) -> tuple[LogEntry, ...]:
-        """Return the entries of the batch at this location, at least those from ``index`` on."""
+        """Return the current batch's entries from ``index`` onward. Earlier entries may also be included."""
         kept, self._reader.large_batch = self._reader.large_batch, None
         if header.length < _LARGE_BATCH_BYTES:
             return self._entries(self._batch(header, segment), index)
@@ -180,7 +182,7 @@ class _Walk:
         )
 
     def _fill(self, needed_bytes: int, segment: Segment) -> None:
-        """Fill the window with ``needed_bytes``, starting at the current location."""
+        """Ensure that the buffer contains ``needed_bytes`` bytes, starting at the current location."""
         number, offset = self._location
         start = offset - self._base
         if start >= 0 and start + needed_bytes <= len(self._window):

@@ -1,13 +1,14 @@
-"""Reads a log at startup, and determines how much of it is valid. `LogStorage` then appends to it.
+"""Reads the log at startup to determine how much of it is valid, before `LogStorage` appends to it.
 
-A scan that skips damage leaves a *gap*. The entries before the last gap are discarded, and a checkpoint must take their
-place (`RecoveredLog.needed_index`). The log is refused unless the following can still be established:
+When the scan skips damaged data, it leaves a *gap*. All entries before the last gap are discarded and must be replaced
+by a checkpoint (see `RecoveredLog.needed_index`). Recovery rejects the log unless it can still establish all of the
+following:
 
-- The term and vote, from a hard state after the last gap.
-- The end of the log, from intact batches between the last gap and the offset in ``synced``.
-- That the log counts towards a quorum, from its own record or else from the history file.
+- The term and vote, which are read from a hard state record after the last gap.
+- The end of the log, which requires intact batches from the last gap up to the offset recorded in the ``synced`` file.
+- Evidence that the log counts toward the quorum, either from a record in the log or from the history file.
 
-This module never changes a segment.
+This module never modifies a segment.
 """
 
 from __future__ import annotations
@@ -29,40 +30,40 @@ from zetcd.runtime.files.synced_end import SyncedEnd
 
 @dataclass(slots=True)
 class RecoveredLog:
-    """The intact suffix of a log, which is usually the whole log."""
+    """The intact portion at the end of a log. Normally, this is the entire log."""
 
     index: LogIndex = field(default_factory=LogIndex)
     segments: dict[int, Segment] = field(default_factory=dict)
-    #: The end of the last segment; None if there is no segment.
+    #: The end of the last segment, or None if there are no segments.
     end: SegmentEnd | None = None
     history: HistoryState = field(default_factory=HistoryState)
     #: The total size of the batches written since the newest checkpoint mark first appeared in the log.
     bytes_after_mark: int = 0
     #: A description of the damage at the last gap, or an empty string if there is no gap.
     damage: str = ""
-    #: Number of the segment in which the last gap ends.
+    #: The number of the segment in which the last gap ends.
     damaged_segment: int = -1
 
     @property
     def needed_index(self) -> Index:
-        """The lowest checkpoint index that would close the gap, or 0 if the log has marked such a checkpoint."""
+        """The lowest checkpoint index that would cover the gap, or 0 if a marked checkpoint already covers it."""
         index = self.index
         lost = index.first_index - 1
         if lost <= index.snapshot.index:
             return 0
-        # If the lost entry is uncommitted, the following ones may come from a different leader than the checkpoint's
-        # last entry. Detecting that requires the checkpoint and the log to overlap.
+        # If the last lost entry is uncommitted, the entries after it may have come from a different leader than the
+        # checkpoint's last entry. This can be detected only if the checkpoint and the log overlap.
         return lost if lost <= index.hard_state.commit or lost == index.last_index else lost + 1
 
 
 def recover_log(
     scan: LogScan, cluster_id: int, member_id: NodeID, synced: SyncedEnd | None = None
 ) -> RecoveredLog:
-    """Read a whole log.
+    """Scan the entire log and return its recovered state.
 
     Raises:
-        WalCorruption: something that may have been acknowledged is damaged or missing.
-        DataDirMismatch: the log is another member's.
+        WalCorruption: data that may have been acknowledged is damaged or missing.
+        DataDirMismatch: the log belongs to a different member.
         OSError: the disk failed.
     """
     recovery = _Recovery(scan)
@@ -88,10 +89,9 @@ def _refuse_foreign(
 ) -> None:
     if (header.cluster_id, header.member_id) != (cluster_id, member_id):
         raise DataDirMismatch(
-            f"{directory} belongs to member {header.member_id:x} of cluster "
-            f"{header.cluster_id:x}, but this is member {member_id:x} of cluster "
-            f"{cluster_id:x}; fix: correct name, initial-cluster or "
-            f"initial-cluster-token, or give this member another data-dir"
+            f"{directory} belongs to member {header.member_id:x} of cluster {header.cluster_id:x}, but this is "
+            f"member {member_id:x} of cluster {cluster_id:x}; fix: correct the name, initial-cluster or "
+            "initial-cluster-token setting, or use a different data-dir for this member"
         )
 
 
@@ -129,7 +129,7 @@ class _Recovery:
             self._knows_vote = any(type(each) is HardStateRecord for each in found.records)
 
     def _resume(self, found: BatchFound) -> None:
-        """Let the log begin with the first batch after a gap, as if everything before it had been released."""
+        """Treat the first batch after a gap as the start of the log, as if all earlier data had been released."""
         log, number = self.log, max(self.log.segments)
         segment, header = log.segments[number], found.batch.header
         log.segments, self._is_in_gap = {number: segment}, False
@@ -148,18 +148,20 @@ class _Recovery:
         index.snapshot = before.snapshot
 
     def check_end(self, end: SegmentEnd, synced: SyncedEnd | None) -> None:
-        """Refuse a log that is shorter than it is known to have been."""
+        """Reject a log that is known to be missing data at its end."""
         log, scan = self.log, self._scan
         if not self._knows_vote:
-            raise WalCorruption(f"{log.damage}; no later batch records the term and the vote")
+            raise WalCorruption(
+                f"{log.damage}; the term and vote are not recorded in any later batch"
+            )
         try:
             log.index.check_recovered(allows_gap=scan.skips_damage)
         except WalCorruption as error:
             raise scan.error(error.detail) from None
         if synced is not None and (offset := synced.read(end.header.seed)) > end.cursor.offset:
             raise scan.error(
-                f"the log ends here, but has been durable up to offset {offset}. If this is the only "
-                f"member and you want it to continue without its last writes, remove {synced.path}"
+                f"the log ends here, but it was previously synced up to offset {offset}. If this is the only "
+                f"member and you accept losing its most recent writes, remove {synced.path}"
             )
         if log.needed_index and not log.damage:
             log.damage = (
@@ -169,13 +171,17 @@ class _Recovery:
     def read_history(self, last: SegmentHeader) -> None:
         log, life = self.log, self.log.index.life
         log_id, state = read_history_file(self._scan.filesystem, self._scan.directory)
-        # A format 1 log has no id, and always counts towards a quorum.
+        # A format 1 log has no id and always counts toward the quorum.
         if log.damage and last.format_version > 1 and (life.is_mute or not life.id):
             if not state.counts_since:
-                raise WalCorruption(f"{log.damage}; the log is not known to have been admitted")
+                raise WalCorruption(
+                    f"{log.damage}; there is no record that this log was admitted to the quorum"
+                )
             life = log.index.life = Life(life.id or log_id)
-        # If the history file was damaged, `set_log_aside` could not record the log id.
+        # The log id is missing if the history file was already damaged when `set_log_aside` ran.
         if log_id == life.id or (state.is_outdated and not log_id):
             log.history = state
         elif log.damage and log_id:
-            raise WalCorruption(f"{log.damage}; what follows belongs to another log")
+            raise WalCorruption(
+                f"{log.damage}; the data after the damage belongs to a different log"
+            )

@@ -1,7 +1,7 @@
-"""Reads a log directory from its first byte to its last, verifying all of it.
+"""Reads and verifies every segment in a log directory.
 
-The scan never writes. Recovery and `zetcd wal dump` both use it, and see the same events. It buffers one window, or one
-batch if that is larger.
+The scan never modifies the log. It is used by both recovery and `zetcd wal dump`, so they see the same events. It
+buffers only one read window at a time, or one batch if the batch is larger.
 """
 
 from __future__ import annotations
@@ -25,40 +25,45 @@ from zetcd.core.wal.segment import (
 from zetcd.errors import WalCorruption
 from zetcd.runtime.files.durable import FileSystem, ReadableFile, ReadFailed
 
-#: Bytes that a scan reads at once.
+#: The number of bytes that a scan reads at a time.
 WINDOW_BYTES: Final = 1024 * 1024
-#: The read size of `verify_segment`. Verifying this much takes a few milliseconds if the batches are small.
+#: The number of bytes that `verify_segment` reads at a time. Verifying this much data takes a few milliseconds if the
+#: batches are small.
 _VERIFIED_BYTES: Final = 128 * 1024
 #: The granularity at which the kernel reports read errors.
 _PAGE_BYTES: Final = 4096
-#: The temporary name of a prepared segment. It joins the log once the previous segment's trailer refers to it.
+#: The temporary name of a newly prepared segment. The segment becomes part of the log once the previous segment's
+#: trailer refers to it.
 PREPARED_NAME: Final = "next.tmp"
 
 
 class SegmentBegin(NamedTuple):
-    """The start of a segment that correctly follows its predecessor."""
+    """Marks the start of a segment that is a valid continuation of the previous one."""
 
     header: SegmentHeader
     is_last: bool
 
 
 class BatchFound(NamedTuple):
-    """A valid batch."""
+    """Reports that the scan has found a valid batch."""
 
     batch: Batch
     records: tuple[Record, ...]
 
 
 class SegmentEnd(NamedTuple):
-    """The end of a segment's valid batches."""
+    """Reports that the scan has reached the end of the valid batches in a segment."""
 
     header: SegmentHeader
     cursor: Cursor
-    #: The trailer, if the segment is full. The next segment then exists, or was about to be created.
+    #: The trailer, which is present if the segment is full. In that case, the next segment either exists or was about
+    #: to be created.
     trailer: TrailerRecord | None
-    #: The state of the segment's tail. It is never corrupt, because corruption raises an error.
+    #: The condition of the data after the last valid batch. Corruption is never reported here, because it raises an
+    #: exception instead.
     verdict: TailVerdict
-    #: Whether the next segment was prepared before the trailer was written, and so must exist.
+    #: Whether the next segment was created before this segment's trailer was written. If so, the next segment must
+    #: exist.
     is_next_prepared: bool = False
 
 
@@ -79,7 +84,7 @@ def segment_names(filesystem: FileSystem, directory: str) -> list[str]:
 
 
 def corruption(where: str, reason: str, member_id: NodeID) -> WalCorruption:
-    """Return the error that says where the log is damaged."""
+    """Return an error that describes where the log is damaged."""
     return WalCorruption(f"{where}: {reason}" + (f" (member {member_id:x})" if member_id else ""))
 
 
@@ -91,7 +96,7 @@ def read_padded(file: ReadableFile, size: int, offset: int) -> bytes:
 def verify_segment(
     filesystem: FileSystem, directory: str, name: str, end: int
 ) -> Generator[None, None, None]:
-    """Verify the batches that a running member has written up to offset ``end``; yield before each read.
+    """Verify the batches that a running member has written up to offset ``end``, yielding before each read.
 
     Raises:
         WalCorruption: a batch is damaged or missing.
@@ -130,7 +135,7 @@ class _Position:
 
 
 class _MaskedFile:
-    """A file whose unreadable pages are returned with all bits set, so that they appear damaged, not unwritten."""
+    """A file wrapper that fills unreadable pages with 0xFF, so that they look damaged rather than unwritten."""
 
     def __init__(self, file: ReadableFile, scan: LogScan) -> None:
         self._file = file
@@ -163,12 +168,13 @@ class LogScan:
     """One pass over a log directory.
 
     Attributes:
-        filesystem: where the log is.
+        filesystem: the file system that contains the log.
         directory: the log's directory.
-        is_durable: before reading, make the last segment durable and read it from the disk; what
-            the page cache shows after a killed process or a failed fdatasync may not be there.
-        skips_damage: yield a `Gap` instead of raising an error, if an intact batch or segment follows.
-        read_error: the last failed read that such a scan has treated as damage.
+        is_durable: whether to sync the last segment and then read it from disk. After a process is killed or an
+            fdatasync fails, the page cache may contain data that is not on disk.
+        skips_damage: whether to yield a `Gap` instead of raising an error when the damage is followed by an intact
+            batch or segment.
+        read_error: the most recent read error that the scan treated as damage.
     """
 
     filesystem: FileSystem
@@ -179,10 +185,10 @@ class LogScan:
     _position: _Position = field(default_factory=_Position)
 
     def events(self) -> Iterator[ScanEvent]:
-        """Yield the events that describe the log's content, in order.
+        """Scan the log and yield events that describe its contents, in order.
 
         Raises:
-            WalCorruption: something that may have been acknowledged is damaged or missing.
+            WalCorruption: data that may have been acknowledged is damaged or missing.
             OSError: a read failed.
         """
         names = segment_names(self.filesystem, self.directory)
@@ -201,7 +207,7 @@ class LogScan:
                     self.read_error = error
                 yield Gap(error.detail if isinstance(error, WalCorruption) else str(error))
         if end is not None and end.trailer is not None and end.is_next_prepared:
-            # Either the switch to a new segment was interrupted before the rename, or that segment is lost.
+            # Either the switch to a new segment was interrupted before the rename, or the new segment has been lost.
             name = segment_name(end.trailer.next_number, end.trailer.next_index)
             if PREPARED_NAME not in self.filesystem.list_names(self.directory):
                 raise self.error(f"the next segment, {name}, is missing")
@@ -210,7 +216,7 @@ class LogScan:
     def _file(
         self, file_name: str, name: str, previous: SegmentEnd | None, *, is_last: bool
     ) -> Iterator[ScanEvent]:
-        """Yield the events of the segment ``name``, which is stored in ``file_name``."""
+        """Yield the events for segment ``name``, reading it from ``file_name``."""
         self._position.name, self._position.offset = name, 0
         is_read_only = not (is_last and self.is_durable)
         file = self.filesystem.open(f"{self.directory}/{file_name}", is_read_only=is_read_only)
@@ -246,13 +252,13 @@ class LogScan:
         if previous is None:
             return header
         trailer = previous.trailer
-        assert trailer is not None, "a segment without a trailer is the last one"
+        assert trailer is not None, "every segment except the last must have a trailer"
         if (header.number, header.first_index) != (trailer.next_number, trailer.next_index):
             raise self.error(f"segment {trailer.next_number} is missing")
         if (header.first_sequence, header.chain) != previous.cursor[1:]:
-            raise self.error("the segment does not continue the one before it")
+            raise self.error("the segment is not a continuation of the previous segment")
         if (header.cluster_id, header.member_id) != previous.header[:2]:
-            raise self.error("the segment belongs to another member than the one before it")
+            raise self.error("this segment and the previous segment belong to different members")
         return header
 
     def _segment(
@@ -290,14 +296,14 @@ class LogScan:
         if not is_last:
             raise self.error(scan.reason or "the segment ends here, but later segments exist")
         if cursor == start_of(header):
-            # The opening batch is synced before the segment is renamed, so it must exist.
-            raise self.error("the opening batch of the segment is missing")
+            # A segment's first batch must exist, because it is synced before the segment is renamed.
+            raise self.error("the segment's first batch is missing")
         yield SegmentEnd(header, cursor, None, verdict)
 
     def _after_damage(
         self, file: ReadableFile, header: SegmentHeader, cursor: Cursor, error: WalCorruption
     ) -> Cursor:
-        """Return where the next batch with an intact header is, or raise ``error``."""
+        """Return the position of the next batch that has an intact header, or raise ``error``."""
         if self.skips_damage:
             rest = file.pread(header.segment_bytes - cursor.offset, cursor.offset)
             if (later := find_later_batch(rest, cursor, header.seed)) is not None:

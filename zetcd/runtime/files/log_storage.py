@@ -1,12 +1,12 @@
 """Appends batches to the log on disk, reads entries and releases segments. See `log_recovery` for startup.
 
-`zetcd.core.wal` makes the decisions. A failed write or sync is never retried, because the disk's content is then
-unknown. After the first failure, the storage refuses all operations with `DiskFailed`.
+This module performs the I/O, and the logic is in `zetcd.core.wal`. A failed write or sync is never retried, because it
+leaves the disk in an unknown state. After the first failure, all operations raise `DiskFailed`.
 
 Invariants
-    - At most one batch is written and not yet synced.
+    - There is never more than one unsynced batch.
     - When `append` returns, its batch is durable.
-    - The segment being written has room for its trailer.
+    - The active segment always has room for its trailer.
 """
 
 from __future__ import annotations
@@ -64,11 +64,12 @@ from zetcd.runtime.files.log_scan import (
 )
 from zetcd.runtime.files.synced_end import SyncedEnd
 
-#: The segment size, as in etcd. It is large enough to make switches rare, and small enough to preallocate.
+#: The segment size, which is the same as etcd's. It is large enough that new segments are rarely needed, and small
+#: enough to preallocate.
 SEGMENT_BYTES: Final = 64 * 1024 * 1024
-#: The total size of the newest entries that recovery passes to the raft actor.
+#: The number of bytes of recent entries that recovery passes to the raft actor.
 TAIL_BYTES: Final = 4 * 1024 * 1024
-#: The number of zero bytes that are written at a time after the log's end; see `LogStorage._zero_ahead`.
+#: The number of bytes to zero at a time past the end of the log. See `LogStorage._zero_ahead`.
 ZEROED_BYTES: Final = 128 * 1024
 #: The name of the lock file in the log's directory.
 LOCK_NAME: Final = "lock"
@@ -76,7 +77,7 @@ LOCK_NAME: Final = "lock"
 
 @dataclass(frozen=True, slots=True)
 class LogOptions:
-    """How a log is stored."""
+    """The storage options for a log."""
 
     cluster_id: int
     member_id: NodeID
@@ -84,42 +85,43 @@ class LogOptions:
     tail_bytes: int = TAIL_BYTES
     #: Whether to skip all syncs. This is fast, but a machine crash may lose or damage the log.
     unsafe_no_fsync: bool = False
-    #: The number of zero bytes to write ahead of small batches, or 0 to write none.
+    #: The number of bytes to zero in advance when writing small batches, or 0 to disable this.
     zeroed_bytes: int = 0
-    #: A segment ends early by a random amount of up to this many bytes. Starting a segment takes four syncs, which
-    #: would delay commits if all members did so at the same entry.
+    #: Each segment is closed early by a random number of bytes, up to this limit. Starting a new segment takes four
+    #: syncs, so commits would be delayed if all members switched segments at the same entry.
     stagger_bytes: int = 0
-    #: Returns 64 random bits, for a segment's salt or a new log's id.
+    #: A function that returns 64 random bits for use as a segment salt or a new log id.
     salt: Callable[[], int] = lambda: secrets.randbits(64)
-    #: Returns a number that distinguishes the locked directory from its copies. A member sets this, and then
-    #: detects lost data (`SyncedEnd`, `LogStorage.check_files`). Offline tools pass None, and accept the log as it
-    #: is.
+    #: A function that returns a number distinguishing the locked directory from any copy of it. Members set this to
+    #: enable data loss detection (see `SyncedEnd` and `LogStorage.check_files`). Offline tools pass None to accept the
+    #: log as is.
     place: Callable[[], int] | None = None
-    #: Like `place`, but returns the number that version 0.4.0 used.
+    #: Like `place`, but computes the number in the same way as version 0.4.0.
     former_place: Callable[[], int | None] = lambda: None
     #: Whether to accept a log with a gap if its end is intact. The caller must then check `LogStorage.recovered`.
     skips_damage: bool = False
 
 
 class LogStorage:
-    """One member's log on a `FileSystem`. It is created by `open_log`, and used by a single process."""
+    """A member's log, stored on a `FileSystem`. Create it with `open_log` and use it from only one process."""
 
     def __init__(
         self, scan: LogScan, options: LogOptions, lock: File, synced: SyncedEnd | None
     ) -> None:
-        """Read the log; `resume` makes it writable."""
+        """Read the log. Call `resume` before writing to it."""
         self._filesystem = scan.filesystem
         self._directory = scan.directory
         self._options = options
         #: The result of recovery. Its index and segments are kept up to date.
         self.recovered = found = recover_log(scan, options.cluster_id, options.member_id, synced)
-        #: The failed read that recovery treated as damage, if any.
+        #: The read error that recovery treated as damage, if any.
         self.read_error = scan.read_error
         self._index = found.index
-        #: Segments by ascending number; the last one is being written.
+        #: The segments, keyed by number in ascending order. The last one is the active segment.
         self._segments = found.segments
         headers = [each.header for each in found.segments.values()]
-        #: A log keeps the format of its first segment, so that version 0.1.0 can still use a log that it created.
+        #: All segments use the same format as the first, so that a log created by version 0.1.0 remains usable by that
+        #: version.
         self._format_version = headers[0].format_version if headers else FORMAT_VERSION
         #: The value of `SegmentHeader.is_upgraded` for new segments.
         self._is_upgraded = bool(headers) and headers[-1].is_upgraded
@@ -127,24 +129,24 @@ class LogStorage:
         self._file: File | None = None
         self._lock: File | None = lock
         self._synced = synced
-        #: Offset in the current segment up to which this process has written zeros in advance.
+        #: The end offset of the region that this process has zeroed in advance in the current segment.
         self._zeroed_end = 0
         self._is_sync_due = False
         self._has_failed = False
         #: The total size of the batches written since the newest checkpoint mark first appeared in the log.
         self._bytes_after_mark = found.bytes_after_mark
-        #: Bytes written since this process started.
+        #: The number of bytes written since this process started.
         self.written_bytes = 0
         #: The size of the torn batch that recovery removed, or 0 if the log ended cleanly.
         self.cut_bytes = 0
-        #: Which history this log belongs to.
+        #: The cluster history that this log belongs to.
         self.history = found.history
 
     # --- state ---------------------------------------------------------------------------------
 
     @property
     def is_pristine(self) -> bool:
-        """Whether nothing has ever been logged, as at the first start."""
+        """Whether nothing has ever been written to the log, as is the case when a member first starts."""
         index = self._index
         is_empty = index.last_index == 0 and index.snapshot.index == 0
         return is_empty and index.hard_state == HardState() and not self.history.is_outdated
@@ -179,7 +181,7 @@ class LogStorage:
 
     @property
     def life(self) -> Life:
-        """The log's id, and whether the log may count towards a quorum."""
+        """The log's id and whether the log may count toward the quorum."""
         return self._index.life
 
     @property
@@ -188,12 +190,15 @@ class LogStorage:
 
     @property
     def log_bytes(self) -> int:
-        """Bytes of all batches on disk."""
+        """The total size of all batches on disk, in bytes."""
         return sum(segment.end.offset for segment in self._segments.values())
 
     @property
     def bytes_since_mark(self) -> int:
-        """The size of the log after the newest mark's index. The mark itself may have been written much later."""
+        """The number of log bytes after the entry that the latest checkpoint mark refers to.
+
+        The mark itself may have been written long after that entry.
+        """
         first = self._index.position_above(self._index.snapshot.index)
         if first is None:
             return self._bytes_after_mark
@@ -221,7 +226,7 @@ class LogStorage:
         )
 
     def _tail(self) -> tuple[LogEntry, ...]:
-        """Return the newest entries up to the configured tail size, including all that may be uncommitted.
+        """Return the most recent entries up to the configured tail size, plus any that may be uncommitted.
 
         The raft core may need to check the uncommitted entries for membership changes (`zetcd.core.raft.recovery`).
         """
@@ -251,17 +256,17 @@ class LogStorage:
         return True
 
     def write(self, appends: Sequence[StorageAppend]) -> bool:
-        """Write ``appends`` as one batch with one pwrite.
+        """Write ``appends`` as a single batch, using one pwrite call.
 
         Returns:
-            True if `sync` must follow before any response that depends on it; False if there
-            was nothing to write.
+            True if a batch was written, or False if there was nothing to write. The caller must call `sync` before
+            sending any response that depends on the batch.
 
         Raises:
-            DiskFailed: a write failed, now or earlier.
+            DiskFailed: this write or an earlier one failed.
         """
         self._refuse_after_failure()
-        assert not self._is_sync_due, "the batch before this one is not synced"
+        assert not self._is_sync_due, "the previous batch has not been synced"
         newest, is_needed = self._index.hard_state, False
         for append in appends:
             if append.history is not None:
@@ -277,13 +282,13 @@ class LogStorage:
         return True
 
     def sync(self) -> None:
-        """Make the batch written last durable.
+        """Make the most recently written batch durable.
 
         Raises:
-            DiskFailed: fdatasync failed; what is on disk is unknown.
+            DiskFailed: fdatasync failed, so the data on disk is in an unknown state.
         """
         self._refuse_after_failure()
-        assert self._is_sync_due, "nothing was written"
+        assert self._is_sync_due, "there is no batch to sync"
         self._sync(self._current_file())
         self._is_sync_due = False
         self._note_synced()
@@ -310,7 +315,9 @@ class LogStorage:
     def _write(self, records: Sequence[Record]) -> None:
         draft = draft_batch(records)
         if draft.length > BATCH_BYTES_MAX:
-            raise InvariantViolation(f"a batch of {draft.length} bytes, at most {BATCH_BYTES_MAX}")
+            raise InvariantViolation(
+                f"a batch of {draft.length} bytes exceeds the limit of {BATCH_BYTES_MAX} bytes"
+            )
         segment = self._segments[max(self._segments)]
         room = segment.header.segment_bytes - TRAILER_BATCH_BYTES - segment.end.offset
         if draft.length > room - segment.header.salt % (self._options.stagger_bytes + 1):
@@ -337,12 +344,14 @@ class LogStorage:
 
     def _write_batch(self, file: File, segment: Segment, draft: BatchDraft, flags: int = 0) -> None:
         """Write one batch at the end of a segment and replay it in memory."""
-        # Replay the batch first, so that nothing reaches the disk that recovery would refuse.
+        # Replay the batch first, so that a batch that recovery would reject is never written to disk.
         marked_index = self._index.snapshot.index
         try:
             self._index.replay(draft.records, Location(segment.header.number, segment.end.offset))
         except WalCorruption as error:
-            raise InvariantViolation(f"refused to write: {error.detail}") from None
+            raise InvariantViolation(
+                f"refusing to write an invalid batch: {error.detail}"
+            ) from None
         self._count_bytes(marked_index, draft.length)
         batch = encode_batch(draft, segment.end, last_index=self._index.last_index, flags=flags)
         try:
@@ -353,7 +362,10 @@ class LogStorage:
         self.written_bytes += draft.length
 
     def _count_bytes(self, marked_index: Index, batch_bytes: int) -> None:
-        """Add a batch to the byte counts. ``marked_index`` is the newest mark's index before that batch."""
+        """Add a batch to the number of bytes written since the latest checkpoint mark.
+
+        ``marked_index`` is the index of the latest mark before the batch was replayed.
+        """
         if self._index.snapshot.index != marked_index:
             self._bytes_after_mark = 0
         self._bytes_after_mark += batch_bytes
@@ -361,10 +373,10 @@ class LogStorage:
     # --- segments ------------------------------------------------------------------------------
 
     def _cut(self, segment: Segment, batch_bytes_next: int) -> Segment:
-        """End ``segment`` with a trailer and begin the next one, with room for the next batch.
+        """Close ``segment`` with a trailer, and start a new segment that has room for the next batch.
 
-        The next segment is durable before the trailer names it. So if a named segment is missing, it was lost, and
-        cannot be mistaken for one that was not created yet.
+        The new segment is made durable before the trailer that refers to it is written. If a trailer refers to a
+        missing segment, recovery can therefore be sure that the segment was created and then lost.
         """
         number, last_index = segment.header.number + 1, self._index.last_index
         draft, flags = (
@@ -384,11 +396,14 @@ class LogStorage:
         return following
 
     def _begin(self, number: int, cursor: Cursor) -> None:
-        """Create segment ``number`` when no previous segment's trailer refers to it."""
+        """Create segment ``number`` without linking to it from an earlier segment's trailer."""
         self._name(self._prepare(number, cursor, 0).header)
 
     def _prepare(self, number: int, cursor: Cursor, batch_bytes_next: int) -> Segment:
-        """Create segment ``number`` under a temporary name, with a header and a batch that repeats the log's state."""
+        """Create segment ``number`` under a temporary name.
+
+        The segment starts with a header and a batch that records the log's current state.
+        """
         index = self._index
         opening = draft_batch(self._opening_records())
         least = SEGMENT_HEADER_BYTES + opening.length + batch_bytes_next + TRAILER_BATCH_BYTES
@@ -431,12 +446,14 @@ class LogStorage:
         return records
 
     def release(self, index: Index, *, segments_max: int | None = None) -> int:
-        """Delete the segments that hold nothing above ``index``, the oldest first; return how many.
+        """Delete the segments that have no entries after ``index``, oldest first, and return the number deleted.
 
-        Each deletion waits for the disk, so ``segments_max`` limits their number. A checkpoint mark must cover
-        ``index``, because released entries can no longer be replayed.
+        Each deletion blocks on the disk, so ``segments_max`` limits the number of deletions per call. ``index`` must be
+        covered by a checkpoint mark, because released entries can no longer be replayed.
         """
-        assert index <= self._index.snapshot.index, "only a checkpoint makes entries dispensable"
+        assert index <= self._index.snapshot.index, (
+            "only entries covered by a checkpoint can be released"
+        )
         self._refuse_after_failure()
         dispensable = self._dispensable(index)[:segments_max]
         for number in dispensable:
@@ -450,21 +467,22 @@ class LogStorage:
         try:
             with suppress(FileNotFoundError):
                 self._filesystem.unlink(f"{self._directory}/{name}")
-                # Sync after each deletion, because deletions that reach the disk out of order leave a gap in the log.
+                # Sync after each deletion. If the deletions reached the disk out of order, a crash could leave a gap in
+                # the log.
                 self._sync_directory()
         except OSError as error:
             self._fail(error)
 
     def bytes_between(self, low: Index, high: Index) -> int:
-        """Return the bytes of the segments that `release` would delete for ``high`` but not for ``low``."""
+        """Return the total size of the segments that `release` would delete for ``high`` but not for ``low``."""
         held = self._dispensable(high)[len(self._dispensable(low)) :]
         return sum(self._segments[number].end.offset for number in held)
 
     def _dispensable(self, index: Index) -> list[int]:
-        """Return the oldest segments that hold nothing above ``index``, except for the one being written.
+        """Return the oldest segments that have no entries after ``index``, excluding the active segment.
 
-        If a segment must stay, all later ones stay too. They may hold lower indexes after an overwrite, but a gap
-        in the log would be corruption.
+        If a segment must be retained, so must all later segments. A later segment can contain lower indexes if entries
+        were overwritten, but deleting it would leave a gap and corrupt the log.
         """
         segments = self._segments
         pairs = takewhile(
@@ -476,7 +494,7 @@ class LogStorage:
     # --- versions ------------------------------------------------------------------------------
 
     def upgrade(self) -> None:
-        """Mark the log as upgraded, so that earlier releases refuse it. This writes a single sector."""
+        """Mark the log as upgraded so that older releases refuse to open it. This writes a single sector."""
         self._refuse_after_failure()
         segment = self._segments[max(self._segments)]
         self._is_upgraded = True
@@ -492,7 +510,8 @@ class LogStorage:
         """Start a new segment in the previous release's format. The log must already contain ``index``.
 
         Returns:
-            The index up to which the log must be released to remove all newer-format segments, or 0 if none remain.
+            The index through which the log must be released to remove every segment in the newer format, or 0 if there
+            are no such segments.
         """
         self._refuse_after_failure()
         self._is_upgraded = False
@@ -508,14 +527,14 @@ class LogStorage:
     # --- read ----------------------------------------------------------------------------------
 
     def read(self, low: Index, high: Index, bytes_max: int) -> tuple[LogEntry, ...]:
-        """Return entries ``[low, high)``, fewer if they exceed ``bytes_max``, but at least one.
+        """Return the entries in ``[low, high)``, stopping early at ``bytes_max`` but returning at least one.
 
-        The result is empty if ``low`` is not in the log. The disk read exceeds ``bytes_max`` by at most about 64 KiB
-        plus one batch.
+        The result is empty if ``low`` is not in the log. The amount read from disk can exceed ``bytes_max`` by up to
+        about 64 KiB plus one batch.
 
         Raises:
-            WalCorruption: the data is missing or fails its checksum. The log can still be written.
-            ReadFailed: the disk cannot read it now.
+            WalCorruption: the data is missing or has an invalid checksum. The log remains writable.
+            ReadFailed: the data cannot currently be read from disk.
         """
         high = min(high, self._index.last_index + 1)
         if not self._index.first_index <= low < high:
@@ -533,13 +552,16 @@ class LogStorage:
 
     @property
     def last_read_segment(self) -> int:
-        """The number of the segment at which the last `read` ended or failed."""
+        """The number of the segment in which the most recent `read` finished or failed."""
         return self._reader.last_segment
 
     def check_files(self) -> SegmentHeader | None:
-        """Return the newest segment that was removed or truncated, if any, and rewrite a damaged history file.
+        """Return the newest segment that has been removed or truncated, if any.
 
-        If the active segment is affected, the log switches to a new one, because further writes would not be durable.
+        Also rewrite the history file if it is damaged.
+
+        If the active segment has been removed or truncated, switch to a new segment, because writes to the old one
+        would not be durable.
         """
         if self._synced is None:
             return None
@@ -566,10 +588,13 @@ class LogStorage:
         write_history_state(filesystem, directory, self.life.id, self.history)
 
     def seal(self, number: int) -> Index | None:
-        """Seal segment ``number``, and continue in a new one that repeats the term, vote and log id from memory.
+        """Seal segment ``number`` and switch to a new segment.
+
+        The term, vote and log id are copied from memory into the new segment.
 
         Returns:
-            The last index that only the sealed segments hold; None if the disk has no room for a segment now.
+            The index of the last entry that exists only in sealed segments, or None if there is not enough disk space
+            for a new segment.
         """
         if number >= max(self._segments):
             if self._filesystem.room(self._directory) < self._options.segment_bytes:
@@ -585,9 +610,11 @@ class LogStorage:
             self._fail(error)
 
     def drop_through(self, number: int) -> None:
-        """Delete the sealed segment ``number`` and all before it, including those that recovery has skipped."""
-        assert number < max(self._segments), "the segment is being written"
-        assert self._index.last_index_through(number) <= self.snapshot.index, "no mark covers it"
+        """Delete sealed segment ``number`` and all earlier segments, including any that recovery skipped."""
+        assert number < max(self._segments), "the active segment cannot be deleted"
+        assert self._index.last_index_through(number) <= self.snapshot.index, (
+            "the segment is not covered by a checkpoint mark"
+        )
         self._refuse_after_failure()
         for name in segment_names(self._filesystem, self._directory):
             if name < segment_name(number + 1, 0):
@@ -599,10 +626,10 @@ class LogStorage:
     def _corruption(self, reason: str) -> WalCorruption:
         return corruption(self._directory, reason, self._options.member_id)
 
-    # --- start ---------------------------------------------------------------------------------
+    # --- startup -------------------------------------------------------------------------------
 
     def resume(self) -> None:
-        """Prepare for appends, by creating the log or removing a torn last batch."""
+        """Prepare the log for appending, creating it or removing a torn final batch if necessary."""
         end = self.recovered.end
         self._settle_prepared(end)
         if end is None:
@@ -616,13 +643,16 @@ class LogStorage:
                 write_history_state(self._filesystem, self._directory, self.life.id, self.history)
 
     def _begin_log(self) -> None:
-        """Create a new log in the recovering state, since this member may have made promises in a lost log."""
+        """Create a new log in the recovering state.
+
+        The member may have cast votes or acknowledged entries using an earlier log that has been lost.
+        """
         self._index.life = Life(self._options.salt() or 1, is_mute=True)
         before = HistoryState()
         if self._synced is not None:
             _, before = read_history_file(self._filesystem, self._directory)
         if before.is_outdated:
-            # This log replaces a damaged one (`set_log_aside`), whose store and checkpoints are kept.
+            # This log replaces a damaged one (see `set_log_aside`). The existing store and checkpoints are retained.
             self._write_history(before)
         elif before != HistoryState():
             raise self._corruption("all segments are missing")
@@ -662,7 +692,7 @@ class LogStorage:
             self._current_file().pwrite(bytes(chunk), offset)
             offset += chunk
 
-    # --- small parts ---------------------------------------------------------------------------
+    # --- helpers -------------------------------------------------------------------------------
 
     def _current_file(self) -> File:
         assert self._file is not None, "the log is not open"
@@ -682,13 +712,17 @@ class LogStorage:
 
     def _refuse_after_failure(self) -> None:
         if self._has_failed:
-            raise DiskFailed(f"the log in {self._directory} failed before; it is not written again")
+            raise DiskFailed(
+                f"the log in {self._directory} is no longer writable because of an earlier failure"
+            )
 
     def _fail(self, error: OSError) -> NoReturn:
         self._has_failed = True
         if isinstance(error, FileNotFoundError):
             raise self._corruption(f"{error.filename} was removed") from error
-        raise DiskFailed(f"the log in {self._directory}: {described(error)}") from error
+        raise DiskFailed(
+            f"disk operation failed on the log in {self._directory}: {described(error)}"
+        ) from error
 
     def close(self) -> None:
         """Close all files, releasing the lock last."""
@@ -700,12 +734,12 @@ class LogStorage:
 
 
 def open_log(filesystem: FileSystem, directory: str, options: LogOptions) -> LogStorage:
-    """Recover the log in ``directory``, or begin one if there is none.
+    """Recover the log in ``directory``, or create one if none exists.
 
     Raises:
-        WalCorruption: something that may have been acknowledged is damaged or missing.
-        DataDirMismatch: the log is another member's, or another process uses it.
-        ReadFailed: the disk cannot read what the log needs.
+        WalCorruption: data that may have been acknowledged is damaged or missing.
+        DataDirMismatch: the log belongs to a different member or is in use by another process.
+        ReadFailed: a required part of the log cannot be read from disk.
         OSError: the disk failed.
     """
     filesystem.make_directory(directory)

@@ -1,7 +1,8 @@
-"""Reads a log while its member writes it.
+"""Reads a member's log while the member is writing to it.
 
-The reader never writes, takes no lock, and never waits for the member. A partly written batch is read again on the
-next call. Entries may not be synced yet, so the caller must find out separately whether they are committed.
+The reader never modifies the log, takes a lock or waits for the member. If a batch is only partially written, it is
+read again on the next call. The entries may not have been synced yet, so the caller must determine separately whether
+they are committed.
 """
 
 from __future__ import annotations
@@ -27,31 +28,31 @@ from zetcd.runtime.files.log_scan import WINDOW_BYTES, read_padded, segment_name
 
 
 class LogTail:
-    """Follows a growing log, starting from one of its segments.
+    """Tails a log as it grows, starting from a given segment.
 
-    Its memory use grows like that of the member's own index, unless `forget` is called.
+    Unless `forget` is called, memory usage grows at the same rate as the member's own log index.
     """
 
     def __init__(self, filesystem: FileSystem, directory: str, low: Index) -> None:
-        """Start at the segment that contains entry ``low``, or else at the oldest segment.
+        """Start reading at the segment that contains entry ``low``, or at the oldest segment if none does.
 
         Raises:
-            DataDirMismatch: there is no log.
-            WalCorruption: a segment is damaged, or of another version.
+            DataDirMismatch: the directory does not contain a log.
+            WalCorruption: a segment is damaged or has an unsupported format version.
             OSError: the log cannot be read, or the segment has just been removed.
         """
         self._filesystem = filesystem
         self._directory = directory
         self._segments: dict[int, Segment] = {}
         self._reader = LogReader(filesystem, directory, self._segments)
-        #: Bytes of batches read so far.
+        #: The total size of the batches read so far.
         self.read_bytes = 0
         self._file, header = self._first(segment_names(filesystem, directory), low)
         self._segment = self._add(header)
         self.cluster_id = header.cluster_id
-        #: The index of the batches that have been read.
+        #: The log index built from the batches read so far.
         self.index = LogIndex(first_index=header.first_index, previous_term=header.previous_term)
-        #: The name of the next segment; empty until the current one has been read to its end.
+        #: The name of the next segment, or an empty string until the current segment has been fully read.
         self._next_name = ""
 
     def _first(self, names: Sequence[str], low: Index) -> tuple[File, SegmentHeader]:
@@ -60,7 +61,7 @@ class LogTail:
             if header.first_index <= low or name == names[0]:
                 return file, header
             file.close()
-        raise DataDirMismatch(f"there is no log of a member in {self._directory}")
+        raise DataDirMismatch(f"no write-ahead log was found in {self._directory}")
 
     def _opened(self, name: str) -> tuple[File, SegmentHeader]:
         file = self._filesystem.open(f"{self._directory}/{name}", is_read_only=True)
@@ -76,17 +77,17 @@ class LogTail:
         return segment
 
     def advance(self) -> None:
-        """Read the batches that were written since the last call.
+        """Read any batches that have been written since the previous call.
 
         Raises:
-            WalCorruption: whole batches contradict each other.
+            WalCorruption: the log contains intact batches that are inconsistent with each other.
             OSError: the log cannot be read.
         """
         while self._advance_segment():
             pass
 
     def _advance_segment(self) -> bool:
-        """Read to the current end of the segment, and return whether the next segment was opened."""
+        """Read all available batches in the current segment. Return whether the next segment was opened."""
         segment = self._segment
         window, base = b"", segment.end.offset
         while not self._next_name:
@@ -100,7 +101,8 @@ class LogTail:
                 return False
             self._take(segment, scan.batch)
         with suppress(FileNotFoundError):
-            # The next segment is renamed shortly after the trailer announces it, so it may not exist yet.
+            # The next segment may not exist under this name yet, because it is renamed shortly after the trailer is
+            # written.
             file, header = self._opened(self._next_name)
             self._file.close()
             self._file, self._segment, self._next_name = file, self._add(header), ""
@@ -119,7 +121,7 @@ class LogTail:
             self._next_name = segment_name(trailer.next_number, trailer.next_index)
 
     def is_replaced(self) -> bool:
-        """Return whether the current segment was removed or replaced before it was read to its end."""
+        """Return whether the current segment was removed or replaced before it was fully read."""
         header = self._segment.header
         try:
             file, found = self._opened(segment_name(header.number, header.first_index))
@@ -129,21 +131,23 @@ class LogTail:
         return found != header
 
     def entries(self, low: Index, high: Index, bytes_max: int) -> tuple[LogEntry, ...]:
-        """Return the already scanned entries ``[low, high)``, or fewer if they exceed ``bytes_max``.
+        """Return the entries in ``[low, high)``, stopping early at ``bytes_max``.
+
+        The entries must already have been scanned.
 
         Raises:
-            WalCorruption: the entries have since been damaged.
-            OSError: the log cannot be read, or its member has removed them.
+            WalCorruption: the entries have been damaged since they were scanned.
+            OSError: the log cannot be read, or the member has removed the entries.
         """
         try:
             return self._reader.read(self.index, low, high, bytes_max)
         except (WalCorruption, OSError):
-            # Close the file, or this reader would never notice when a repair deletes the segment.
+            # Close the file so that this reader notices if a repair deletes the segment.
             self._reader.close()
             raise
 
     def forget(self, index: Index) -> None:
-        """Forget the segments that are not needed for reading entries after ``index``."""
+        """Stop tracking segments that are not needed to read the entries after ``index``."""
         if index >= self.index.last_index:
             return
         needed = self.index.locate(max(index + 1, self.index.first_index)).segment

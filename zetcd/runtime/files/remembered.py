@@ -1,4 +1,4 @@
-"""Keeps a small value in a JSON file, for a loop that must never wait for a disk."""
+"""Persists a small value in a JSON file without blocking the event loop on disk I/O."""
 
 from __future__ import annotations
 
@@ -14,12 +14,12 @@ from zetcd.runtime.files.durable import OSFileSystem
 
 T = TypeVar("T")
 
-#: The pause after a write that failed.
+#: How long to wait before retrying a failed write.
 _RETRY_SECONDS: Final = 60.0
 
 
 def read_remembered(path: Path, decoder: msgspec.json.Decoder[T]) -> T:
-    """Return the value in a file. A missing or damaged file counts as an empty JSON object."""
+    """Read a value from a JSON file. A missing or damaged file is treated as an empty JSON object."""
     try:
         return decoder.decode(path.read_bytes())
     except (OSError, ValueError, msgspec.MsgspecError):
@@ -30,21 +30,21 @@ class Remembered(Generic[T]):
     """An immutable value that is persisted in a file. Only one thread at a time accesses the file."""
 
     def __init__(self, path: Path, decoder: msgspec.json.Decoder[T]) -> None:
-        """Begin to read the file."""
+        """Start reading the file in the background."""
         self._path = path
         self._decoder = decoder
         #: The current value, or None until the file has been read.
         self.value: T | None = None
-        #: The value that the file holds.
+        #: The value currently stored in the file.
         self.stored: T | None = None
         self._written_at = float("-inf")
         self._has_failed = False
         self._access = in_background(self._read)
 
     def keep(self, value: T, now: float, pause_seconds: float = 0.0) -> None:
-        """Set the value, and save it at most every ``pause_seconds``.
+        """Set the value, writing it to disk at most once every ``pause_seconds``.
 
-        Call this periodically, so that a postponed write is eventually made.
+        Call this method periodically to ensure that deferred writes eventually happen.
         """
         self.value = value
         is_due = now >= self._written_at + (_RETRY_SECONDS if self._has_failed else pause_seconds)

@@ -1,6 +1,9 @@
-"""A line-based file that is rotated when full: ``FILE`` becomes ``FILE.1``, which becomes ``FILE.2``.
+"""A line-oriented file with size-based rotation.
 
-One process writes it. If another process renames it, as logrotate does, the next lines begin a new file.
+On rotation, ``FILE`` is renamed to ``FILE.1``, the previous ``FILE.1`` to ``FILE.2``, and so on.
+
+The file has a single writer process. If another process such as logrotate renames the file, subsequent lines are
+written to a new file.
 """
 
 from __future__ import annotations
@@ -10,27 +13,27 @@ import os
 from pathlib import Path
 from typing import Final
 
-#: The file is not world-readable, because it names keys, users and addresses.
+#: The file is not world-readable because it contains key names, user names and addresses.
 _MODE: Final = 0o640
 #: Without O_NONBLOCK, opening a pipe that has no reader would block forever.
 _FLAGS: Final = os.O_WRONLY | os.O_CREAT | os.O_APPEND | os.O_CLOEXEC | os.O_NONBLOCK
 
 
 class RotatingFile:
-    """A file that is opened when there is something to write."""
+    """A rotating file that is opened on the first write."""
 
     def __init__(self, path: str, *, bytes_max: int, files_kept: int) -> None:
-        """Rotate the file before it exceeds ``bytes_max``, and keep ``files_kept`` old files."""
+        """Configure the file to rotate before it exceeds ``bytes_max``, retaining ``files_kept`` old files."""
         self._path = path
         self._bytes_max = bytes_max
         self._files_kept = files_kept
         self._file = -1
 
     def write(self, lines: bytes) -> None:
-        """Append complete lines. Either all of them are written, or none.
+        """Append complete lines to the file. Either all of the lines are written or none are.
 
         Raises:
-            OSError: they could not be written.
+            OSError: the lines could not be written.
         """
         self.follow()
         size = self._open()
@@ -60,7 +63,7 @@ class RotatingFile:
         self.close()
 
     def follow(self) -> None:
-        """Close the file if it is no longer at its path."""
+        """Close the file if it has been renamed or removed."""
         if self._file >= 0 and not self._is_in_place():
             self.close()
 

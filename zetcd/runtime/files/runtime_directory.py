@@ -1,17 +1,17 @@
-"""Prepares a node's directories: locks them for one supervisor, and keeps the socket directory private.
+"""Locks a node's directories for use by a single supervisor, and keeps the socket directory private.
 
-    <data-dir>/lock           held (flock) by the supervisor and everything it forked
-    <data-dir>/incarnation    the last incarnation number that may have been given out, ten digits
-    <runtime-dir>/<actor>-<i> inbox of an actor
-    <runtime-dir>/control     where the supervisor answers questions
+    <data-dir>/lock           locked (flock) by the supervisor and all of its child processes
+    <data-dir>/incarnation    the highest reserved incarnation number, as ten digits
+    <runtime-dir>/<actor>-<i> an actor's inbox socket
+    <runtime-dir>/control     the supervisor's control socket
 
 Invariants
-    - Only the owner can enter the socket directory, because actors trust any process that can connect.
-    - Forked processes inherit the lock on purpose. It is released only when all of a supervisor's processes have
+    - The socket directory is accessible only to its owner, because actors trust any process that can connect to them.
+    - Child processes intentionally inherit the lock. It is not released until all of a supervisor's processes have
       exited, so a new supervisor never shares files with an old actor.
-    - An incarnation number is never reused for a data directory, even after a power failure, unless the counter
-      file is lost or damaged. Numbering then starts over. This is safe, because the log, leases and other members
-      also use `Config.start_id`.
+    - Incarnation numbers are never reused within a data directory, even after a power failure. The only exception is
+      that numbering restarts if the counter file is lost or damaged. This is safe because the log, leases and other
+      members also use `Config.start_id`.
 """
 
 from __future__ import annotations
@@ -41,31 +41,31 @@ _OPEN_FLAGS: Final = os.O_RDWR | os.O_CREAT | os.O_CLOEXEC
 _LOCK_NAME: Final = "lock"
 #: A marker file that exists while the data directory is being restored from a snapshot.
 UNFINISHED_NAME: Final = "unfinished"
-#: A temporary socket that tests whether the directory supports sockets.
+#: The name of a temporary socket used to check that the directory supports sockets.
 _PROBE_NAME: Final = "probe"
 _INCARNATION_NAME: Final = "incarnation"
 _INCARNATION_DIGITS: Final = 10
-#: Incarnations are 32 bits in the mailbox's envelope.
+#: The incarnation number is a 32-bit field in the envelope of a mailbox message.
 INCARNATION_MAX: Final = (1 << 32) - 1
-#: How many incarnation numbers are reserved with one sync, so that actor restarts do not wait for a slow disk.
+#: How many incarnation numbers to reserve per sync, so that restarting an actor does not block on a slow disk.
 INCARNATIONS_RESERVED: Final = 256
-#: How long to wait for the lock. The kernel needs a moment to end the actors of a killed supervisor.
+#: How long to wait for the lock. After a supervisor is killed, the kernel takes a moment to terminate its actors.
 LOCK_PATIENCE_SECONDS: Final = 3.0
 _LOCK_PAUSE_SECONDS: Final = 0.02
-#: The maximum size of the lock file, which holds its owner's pid.
+#: The maximum size of the lock file. The file contains the pid of the lock holder.
 _PID_BYTES_MAX: Final = 32
 
 
 def socket_directory(wanted: Path, spare: Path | None) -> Path:
-    """Create a socket directory that only this user can enter, and return its path.
+    """Create a socket directory that only the current user can access, and return its path.
 
     Args:
         wanted: the preferred path.
-        spare: the fallback if ``wanted`` is not private or does not support sockets, as on some container volumes.
-            It is None if the user chose the path.
+        spare: the path to use if ``wanted`` is not private or does not support sockets, as is the case on some
+            container volumes. None if the user explicitly configured the path.
 
     Raises:
-        DataDirMismatch: neither can be used.
+        DataDirMismatch: neither path is usable.
     """
     try:
         if spare is not None:
@@ -86,7 +86,7 @@ def socket_directory(wanted: Path, spare: Path | None) -> Path:
 
 
 def _take_back(path: Path) -> None:
-    """Restore the private mode of a directory that this user made; a volume manager may have widened it."""
+    """Make a directory that this user owns private again, in case a volume manager relaxed its permissions."""
     with contextlib.suppress(OSError):
         found = path.lstat()
         if stat.S_ISDIR(found.st_mode) and found.st_uid == os.geteuid():
@@ -102,19 +102,22 @@ def _try_socket(directory: Path) -> None:
         path.unlink()
     except OSError as error:
         raise DataDirMismatch(
-            f"runtime-dir {directory} cannot hold sockets: {error.strerror or error}"
+            f"cannot create sockets in runtime-dir {directory}: {error.strerror or error}"
         ) from error
 
 
 def make_private_directory(path: Path, key: str) -> None:
-    """Create ``path`` and its parents for this user only, or check that the existing directory is private.
+    """Create ``path`` as a private directory, or check that it is private if it already exists.
+
+    Missing parent directories are also created.
 
     Args:
-        path: the directory.
-        key: name of the setting it comes from, for the error.
+        path: the directory to create or check.
+        key: the name of the setting that specifies the directory, for use in error messages.
 
     Raises:
-        DataDirMismatch: it exists and is not a directory, not this user's, or others may enter it.
+        DataDirMismatch: the path exists but is not a directory, is owned by another user, or is accessible to other
+            users.
     """
     try:
         path.parent.mkdir(parents=True, exist_ok=True)
@@ -122,28 +125,28 @@ def make_private_directory(path: Path, key: str) -> None:
     except FileExistsError:
         _verify_private(path, key)
     except OSError as error:
-        raise DataDirMismatch(f"{key} {path} cannot be made: {error.strerror}") from error
+        raise DataDirMismatch(f"{key} {path} cannot be created: {error.strerror}") from error
 
 
 def _verify_private(path: Path, key: str) -> None:
-    # Use lstat, because another user could have placed a link here that leads anywhere.
+    # Use lstat, because another user could have planted a symlink to an arbitrary location.
     found = path.lstat()
     if not stat.S_ISDIR(found.st_mode):
         raise DataDirMismatch(f"{key} {path} is not a directory")
     if found.st_uid != os.geteuid():
         raise DataDirMismatch(
-            f"{key} {path} belongs to user {found.st_uid}, not to {os.geteuid()}; "
-            f"run as its owner, or: chown -R {os.geteuid()} {path}"
+            f"{key} {path} is owned by user {found.st_uid}, not user {os.geteuid()}; start zetcd as the owner, "
+            f"or run: chown -R {os.geteuid()} {path}"
         )
     mode = stat.S_IMODE(found.st_mode)
     if mode & 0o077:
         raise DataDirMismatch(
-            f"{key} {path} has mode {mode:04o}: others may enter it; type: chmod 700 {path}"
+            f"{key} {path} has mode {mode:04o} and is accessible to other users; run: chmod 700 {path}"
         )
 
 
 def clear_sockets(runtime_dir: Path) -> None:
-    """Remove the sockets of an earlier run; call it with the lock held."""
+    """Remove any sockets left over from a previous run. The caller must hold the lock."""
     for each in sorted(runtime_dir.iterdir()):
         if stat.S_ISSOCK(each.lstat().st_mode):
             each.unlink()
@@ -151,7 +154,7 @@ def clear_sockets(runtime_dir: Path) -> None:
 
 def remove_runtime_dir(runtime_dir: Path) -> None:
     """Remove the sockets, and then the directory if it is empty. The caller must hold the lock."""
-    # A leftover directory is harmless, because the next start clears it.
+    # A leftover directory is harmless because it is cleaned up on the next startup.
     with contextlib.suppress(OSError):
         clear_sockets(runtime_dir)
         runtime_dir.rmdir()
@@ -161,14 +164,15 @@ class DataDirectory:
     """The locked data directory of a running node."""
 
     def __init__(self, path: Path, lock: int, counter: int) -> None:
-        """Take ownership of the descriptors of the lock file and the incarnation counter."""
+        """Take ownership of the file descriptors for the lock file and the incarnation counter."""
         self.path = path
         self._lock = lock
         self._counter = counter
         self._incarnation = 0
         #: The highest incarnation number that this supervisor has durably reserved.
         self._reserved = 0
-        #: The background reservation of the next range of numbers. It starts when half of the current range is used.
+        #: The background task that reserves the next range of incarnation numbers. It starts once half of the current
+        #: range has been used.
         self._ahead: Future[int] | None = None
 
     @classmethod
@@ -182,17 +186,17 @@ class DataDirectory:
         """Create the directory if necessary, and lock it.
 
         Args:
-            path: the directory.
-            patience_seconds: how long to wait for the processes of an earlier supervisor to end.
-            pause: waits that many seconds.
+            path: the data directory.
+            patience_seconds: how long to wait for a previous supervisor's processes to exit.
+            pause: a function that sleeps for the given number of seconds.
 
         Raises:
-            DataDirMismatch: it cannot be used, or another supervisor uses it.
+            DataDirMismatch: the directory is unusable or is in use by another supervisor.
         """
         take_directory(path, "data-dir")
         if (path / UNFINISHED_NAME).exists():
             raise DataDirMismatch(
-                f"a restore into data-dir {path} was interrupted; empty the directory, and restore again"
+                f"a restore to data-dir {path} was interrupted; empty the directory and run the restore again"
             )
         lock = os.open(path / _LOCK_NAME, _OPEN_FLAGS, _FILE_MODE)
         attempts = 1 + int(patience_seconds / _LOCK_PAUSE_SECONDS)
@@ -228,13 +232,13 @@ class DataDirectory:
         return self._incarnation
 
     def _reserve(self) -> int:
-        """Durably reserve the next range of numbers, and return the number that precedes it.
+        """Durably reserve the next range of incarnation numbers, and return the number just before the range.
 
-        The ten bytes are overwritten in one call, so the write needs no free disk space, and a process crash cannot
-        tear it.
+        The ten-byte counter is overwritten in place with a single system call, so the write requires no free disk space
+        and cannot be torn by a process crash.
         """
         content = os.pread(self._counter, _INCARNATION_DIGITS + 1, 0).strip(b"\0\n")
-        # A power loss before the first sync may leave a file of the right length without content.
+        # A power failure before the first sync can leave a file that has the right length but no data.
         last = self._reserved if not content else self._parse(content)
         reserved = last + INCARNATIONS_RESERVED
         os.pwrite(self._counter, f"{reserved:0{_INCARNATION_DIGITS}d}".encode(), 0)
@@ -244,7 +248,7 @@ class DataDirectory:
         return last
 
     def _parse(self, content: bytes) -> int:
-        """Return the number in the counter's file, or a safe number to continue from if the file is unusable."""
+        """Parse the counter file, falling back to a safe starting value if its contents are unusable."""
         is_number = len(content) == _INCARNATION_DIGITS and content.isdigit()
         if is_number and int(content) <= INCARNATION_MAX - INCARNATIONS_RESERVED:
             return int(content)
@@ -252,14 +256,14 @@ class DataDirectory:
             "the counter of incarnations was damaged or used up, and starts again",
             file=str(self.path / _INCARNATION_NAME),
             content=repr(content),
-            mend="nothing to do; if the file was damaged, check the disk",
+            mend="no action is required, but check the disk if the file was damaged",
         )
         os.ftruncate(self._counter, _INCARNATION_DIGITS)
-        # Continue above the numbers that this node's processes already have.
+        # Skip the numbers that have already been assigned to this node's processes.
         return self._reserved
 
     def close(self) -> None:
-        """Release this process's hold on the lock."""
+        """Close the counter file and release this process's reference to the lock."""
         if self._ahead is not None:
             wait([self._ahead])
         os.close(self._counter)

@@ -1,4 +1,4 @@
-"""A temporary file that only its process can read: it is encrypted with a key that is never written."""
+"""A temporary file that is encrypted with an in-memory key, so that no other process can read it."""
 
 from __future__ import annotations
 
@@ -12,19 +12,19 @@ _KEY_BYTES: Final = 32
 
 
 class SecretFile:
-    """A new encrypted file. Each part must be written before it is read.
+    """A newly created encrypted file. Only ranges that have already been written may be read.
 
-    Each offset has a fixed position in one AES-256-CTR key stream, so the file can be written in any order. The
-    content is not authenticated.
+    Each file offset maps to a fixed position in a single AES-256-CTR keystream, so the file can be written in any
+    order. The contents are not authenticated.
     """
 
     def __init__(self, file: File) -> None:
-        """Encrypt ``file``, which is empty; this object closes it."""
+        """Wrap ``file`` and take ownership of it. The file must be empty."""
         self._file = file
         self._key = os.urandom(_KEY_BYTES)
 
     def _crypt(self, content: bytes, offset: int) -> bytes:
-        # Import lazily, so that only members with keys load the cryptography package.
+        # Import lazily so that the cryptography package is loaded only on members that use encryption keys.
         from cryptography.hazmat.primitives.ciphers import Cipher, algorithms, modes  # noqa: PLC0415
 
         block, skipped = divmod(offset, _BLOCK_BYTES)

@@ -1,15 +1,18 @@
-"""Stamps a member's log, store and checkpoints, so that it never starts with parts from different copies.
+"""Uses stamp files to prevent a member from starting with a mismatched log, store and checkpoints.
 
-etcd keeps everything in ``member/``, and its runbooks copy, exchange and remove that directory. zetcd keeps only
-checkpoints there; the log and the store lie beside it. So each part has a stamp: the same random id, and a number
-that grows at each start and each stop. Earlier releases ignore the files.
+etcd stores everything in ``member/``, so etcd runbooks copy, replace and remove only that directory. zetcd stores only
+its checkpoints there, and has separate directories for the log and the store. To detect a mismatch, each directory
+contains a stamp with a shared random id and a counter that is incremented on every startup and shutdown. Older releases
+ignore these files.
 
-The stamp in ``member/`` is written first, so its number equals the log's or is one higher, even after a crash. The
-store is a cache, and is stamped only at shutdown, because a copy of it is trusted only after a clean stop.
+The stamp in ``member/`` is written first, so its counter is always equal to the log's or one higher, even after a
+crash. The store is a cache and is stamped only at shutdown, because a copy of the store is trusted only after a clean
+shutdown.
 
-Copying an older backup over the directories overwrites all stamps, but removes no file. The log's stamp is
-therefore also the *name* of an empty file, which survives such a copy. ``member/`` has such a file too. A stamp
-that fails its checksum, or is missing beside its empty file, is damaged and is rewritten.
+Copying an older backup over the directories overwrites every stamp but does not delete any files. To detect this, the
+log's stamp is also encoded in the *name* of an empty marker file that survives the copy. ``member/`` has a marker file
+as well. If a stamp has an invalid checksum, or is missing even though its marker file exists, it is considered damaged
+and is rewritten.
 """
 
 from __future__ import annotations
@@ -31,14 +34,14 @@ from zetcd.runtime.files.history_file import HISTORY_NAME
 
 
 class Stamp(msgspec.Struct, frozen=True):
-    """The JSON content of a stamp file."""
+    """The JSON contents of a stamp file."""
 
     id: str
-    #: The stamp's number. In the log's stamp, 0 means that ``member/`` may not have been stamped yet.
+    #: The stamp's counter. A value of 0 in the log's stamp means that ``member/`` may not have been stamped yet.
     number: int
     #: A human-readable description of when and how this data was created.
     origin: str
-    #: Checksum of the other fields; 0 if an earlier release wrote the stamp.
+    #: A checksum of the other fields, or 0 if the stamp was written by an older release.
     checksum: int = 0
 
     def summed(self) -> Stamp:
@@ -47,47 +50,50 @@ class Stamp(msgspec.Struct, frozen=True):
         return msgspec.structs.replace(self, checksum=zlib.crc32(text.encode()))
 
     def __str__(self) -> str:
-        """Describe the data, for error messages."""
+        """Return a description of the stamped data for use in error messages."""
         text = f"data {self.id[:8]} ({self.origin[:80]})"
         return "".join(each if each.isprintable() else "?" for each in text)
 
 
-#: A placeholder for an unreadable stamp, which is ignored and rewritten.
+#: A placeholder for an unreadable stamp. Such stamps are ignored and then rewritten.
 _DAMAGED: Final = Stamp("", 0, "")
 _STAMP_BYTES_MAX: Final = 1_024
-#: Pattern of the stamp files whose names contain the id and the number.
+#: The glob pattern for the marker files, whose names contain a stamp's id and counter.
 _NAMED_STAMPS: Final = "stamp-*-*"
 
 
 class Parts(NamedTuple):
-    """The directories of one member."""
+    """The directories that contain a member's data."""
 
     data_dir: Path
     wal_dir: Path
 
     @property
     def member_dir(self) -> Path:
-        """The directory that holds the checkpoints."""
+        """The directory that contains the checkpoints."""
         return self.data_dir / "member"
 
     @property
     def store_dir(self) -> Path:
-        """The directory that holds LMDB's file."""
+        """The directory that contains the LMDB file."""
         return self.data_dir / "db"
 
     @property
     def log_stamp(self) -> Path:
-        """The path of the log's stamp. It has a distinct name, because the log may share any directory."""
+        """The path of the log's stamp file.
+
+        The file has a distinct name because it may share a directory with one of the other stamps.
+        """
         return self.wal_dir / "log-stamp"
 
     @property
     def member_stamp(self) -> Path:
-        """The path of the checkpoints' stamp."""
+        """The path of the stamp file for the checkpoints."""
         return self.member_dir / "stamp"
 
     @property
     def store_stamp(self) -> Path:
-        """The path of the store's stamp."""
+        """The path of the stamp file for the store."""
         return self.store_dir / "stamp"
 
 
@@ -95,10 +101,11 @@ class Parts(NamedTuple):
 
 
 def refuse_mixed_parts(parts: Parts) -> None:
-    """Check that the log, the store and ``member/`` belong together, without changing them.
+    """Check that the log, the store and ``member/`` belong together. No files are modified.
 
     Raises:
-        DataDirMismatch: the parts do not belong together; the message names both sides and how to proceed.
+        DataDirMismatch: the directories do not belong together. The message describes the mismatch and how to resolve
+            it.
     """
     log, member = _read(parts.log_stamp), _read(parts.member_stamp)
     if _DAMAGED in (log, member) or _has_lost_a_stamp(parts, log, member):
@@ -106,14 +113,13 @@ def refuse_mixed_parts(parts: Parts) -> None:
     check = _problem_with_log if holds_log(str(parts.wal_dir)) else _problem_without_log
     if problem := check(parts, log, member):
         raise DataDirMismatch(
-            f"{problem}. Nothing was changed. Unlike etcd, zetcd has its data in three directories, which "
-            f"must be copied, replaced and removed together: {parts.member_dir}, {parts.wal_dir}, "
-            f"{parts.store_dir}"
+            f"{problem}. Nothing was changed. Unlike etcd, zetcd stores its data in three directories that must "
+            f"be copied, replaced or removed together: {parts.member_dir}, {parts.wal_dir}, {parts.store_dir}"
         )
 
 
 def _has_lost_a_stamp(parts: Parts, log: Stamp | None, member: Stamp | None) -> bool:
-    """Return whether a part's stamp file is lost, although its empty marker file matches the other part's stamp."""
+    """Return whether a stamp file is missing even though its marker file matches the other directory's stamp."""
     if log is None and member is not None:
         return _named(parts.wal_dir, member).exists()
     is_etcds = (parts.member_dir / "snap" / "db").exists()
@@ -141,24 +147,24 @@ def is_overwritten(parts: Parts) -> bool:
 
 
 def _problem_without_log(parts: Parts, log: Stamp | None, member: Stamp | None) -> str:
-    """Describe any mismatch between the parts when the log has no segments.
+    """Describe any mismatch between the directories when the log has no segments.
 
-    A stamp without any data is accepted, because an interrupted first start leaves one.
+    A stamp with no accompanying data is accepted, because it can be left behind if the first startup is interrupted.
     """
     if log is not None and log == member and (parts.wal_dir / HISTORY_NAME).exists():
-        # This is the right directory, but it has lost its segments. The log's recovery reports that as damage.
+        # This is the correct directory, but its segments are missing. Log recovery will report this as damage.
         return ""
     is_foreign = member is not None and (log is None or log.id != member.id)
     if is_foreign or any(parts.member_dir.glob("snap/*.checkpoint")):
         left = f"{parts.member_dir} belongs to {member or 'a member that has run'}"
     elif member is None and (parts.store_dir / "data.mdb").exists():
-        left = f"{parts.store_dir} has the store of a member that has run"
+        left = f"{parts.store_dir} contains a store from a previous run"
     else:
         return ""
     return (
-        f"{left}, but its log is not in {parts.wal_dir}. Put the directory wal of the same data there, or "
-        "correct wal-dir. If the log is lost, move the other two directories away: the member then starts "
-        "empty, and gets the data from the other members or from a restored backup"
+        f"{left}, but the matching log is not in {parts.wal_dir}. Put the matching wal directory there, or "
+        "correct the wal-dir setting. If the log has been lost, move the other two directories aside. The "
+        "member will then start empty and get its data from the other members or from a restored backup"
     )
 
 
@@ -169,23 +175,23 @@ def _problem_with_log(parts: Parts, log: Stamp | None, member: Stamp | None) -> 
     if log is None or log.id != member.id:
         return (
             f"{parts.member_dir} belongs to {member}, but the log in {parts.wal_dir} belongs to "
-            f"{log or 'other data'}. To serve the data of member/, move wal and db away, and put back the "
-            "wal that came with it. To serve the data of the log, put back the member/ directory that "
-            "came with the log"
+            f"{log or 'other data'}. To use the data in member/, move the wal and db directories aside and put "
+            "back the matching wal directory. To use the data in the log, put back the member/ directory that "
+            "matches the log"
         )
     if not log.number <= member.number <= log.number + 1:
         older = parts.member_dir if member.number < log.number else parts.wal_dir
         return (
-            f"{older} is an earlier copy than the rest of {log}: member has stamp {member.number}, the log "
-            f"{log.number}. To go back in time, put back all three directories of one copy, or restore a "
-            f"snapshot. To serve what the log has, type: {_rm(parts.log_stamp, parts.member_stamp)}"
+            f"{older} is from an older copy than the rest of {log}: member/ has stamp {member.number}, but the "
+            f"log has stamp {log.number}. To roll back, put back all three directories from the same copy, or "
+            f"restore a snapshot. To use the data in the log, run: {_rm(parts.log_stamp, parts.member_stamp)}"
         )
     store = _read(parts.store_stamp)
     if store is not None and store != _DAMAGED and store.id != log.id:
         return (
-            f"{parts.store_dir} belongs to {store}, but the log in {parts.wal_dir} belongs to {log}. To "
-            "serve the data of the store, also put back its wal and member directories. To serve the "
-            "data of the log, move db away: it is rebuilt"
+            f"{parts.store_dir} belongs to {store}, but the log in {parts.wal_dir} belongs to {log}. To use the "
+            "data in the store, also put back the matching wal and member directories. To use the data in the "
+            "log, move the db directory aside, and it will be rebuilt"
         )
     return ""
 
@@ -195,20 +201,21 @@ def _missing_member(parts: Parts, log: Stamp | None) -> str:
     if (parts.member_dir / "snap" / "db").exists():
         source = shlex.quote(str(parts.data_dir))
         return (
-            f"{parts.member_dir} holds the data of an etcd, and {still}. To serve etcd's data, import it "
-            f"into a new directory: zetcdutl import {source} --data-dir DIRECTORY. To serve the data of "
-            "the log, put back the member/ directory that came with the log"
+            f"{parts.member_dir} contains etcd data, but {still}. To use the etcd data, import it into a new "
+            f"directory: zetcdutl import {source} --data-dir DIRECTORY. To use the data in the log, put back the "
+            "member/ directory that matches the log"
         )
     if any(parts.member_dir.glob("snap/*.checkpoint")):
         return (
-            f"{parts.member_dir} has checkpoints and no stamp, and {still}. To serve the checkpoints, "
-            "move wal and db away, and put back the wal that came with them. To serve the data of the "
-            "log, put back the member/ directory that came with the log"
+            f"{parts.member_dir} contains checkpoints but has no stamp, and {still}. To use the checkpoints, "
+            "move the wal and db directories aside and put back the matching wal directory. To use the data in "
+            "the log, put back the member/ directory that matches the log"
         )
     keep = f"mkdir -p {shlex.quote(str(parts.member_dir))} && {_rm(parts.log_stamp)}"
     return (
-        f"{parts.member_dir} was removed or replaced, and {still}. To start this member empty, move wal "
-        f"and db away too. To keep the data, put the member/ directory back; if it is lost, type: {keep}"
+        f"{parts.member_dir} was removed or replaced, but {still}. To start this member with no data, move the "
+        "wal and db directories aside as well. To keep the data, put the member/ directory back, or if it has "
+        f"been lost, run: {keep}"
     )
 
 
@@ -231,10 +238,10 @@ def _read(path: Path) -> Stamp | None:
 
 
 def stamp_new(parts: Parts, how: str) -> None:
-    """Give the parts a new id. ``how`` describes the data's origin, such as "restored".
+    """Stamp the directories with a new id. ``how`` describes the data's origin, such as "restored".
 
     Raises:
-        OSError: the disk failed.
+        OSError: a disk operation failed.
     """
     files = OSFileSystem()
     files.make_directory(str(parts.member_dir))
@@ -248,7 +255,7 @@ def stamp_new(parts: Parts, how: str) -> None:
 
 
 def stamp_start(parts: Parts) -> None:
-    """Record a start, after `refuse_mixed_parts`. A full disk does not prevent the start."""
+    """Update the stamps at startup, after `refuse_mixed_parts`. A full disk does not prevent startup."""
     log, member = _read(parts.log_stamp), _read(parts.member_stamp)
     has_log = holds_log(str(parts.wal_dir))
     try:
@@ -261,10 +268,11 @@ def stamp_start(parts: Parts) -> None:
 
 
 def stamp_stop(parts: Parts) -> None:
-    """Record a stop, so that a copy made while the member was running is recognized as older."""
+    """Update the stamps at shutdown, so that a copy taken from the running member is recognized as older."""
     log, member = _read(parts.log_stamp), _read(parts.member_stamp)
     if log is None or log == _DAMAGED or log != member or is_overwritten(parts):
-        # A part was replaced while the member ran. Leave the stamps, so that the next start detects it.
+        # A directory was replaced while the member was running. Leave the stamps unchanged so that the mismatch is
+        # detected on the next startup.
         return
     try:
         stamp = _advance(parts, log)
@@ -284,7 +292,8 @@ def _advance(parts: Parts, log: Stamp) -> Stamp:
         for each in earlier - {named}:
             each.unlink()
     OSFileSystem().sync_directory(str(parts.wal_dir))
-    # etcd's start scripts treat a member without this directory as empty, and remove it from its cluster.
+    # If this directory is missing, etcd startup scripts assume that the member has no data and remove it from the
+    # cluster.
     OSFileSystem().make_directory(str(parts.member_dir / "wal"))
     return stamp
 

@@ -1,11 +1,12 @@
-"""Records the log's durable end in the file ``synced``, so that lost batches are not mistaken for a torn write.
+"""Records how far the log has been synced, so that lost batches are not mistaken for a torn write.
 
-The file is written after each fdatasync of the log, before anything is acknowledged, but is not itself synced. It is
-therefore exact unless the operating system has crashed. After a crash it may be stale, but it never refers to a batch
-that was not durable.
+The offset is written to the ``synced`` file after every fdatasync of the log and before any acknowledgment is sent. The
+file itself is not synced, so it may be stale after an operating system crash, but is otherwise exact. It never refers
+to a batch that was not durable.
 
-The record is valid only for one segment in the original directory. In a copy of a running member's directory, the
-record may be newer than the log, and that copy must still be able to start.
+The recorded offset is valid only for one segment, and only in the original directory. If a running member's directory
+is copied, the offset in the copy may be ahead of the log, and it must still be possible to start a member from that
+copy.
 """
 
 from __future__ import annotations
@@ -18,19 +19,22 @@ from typing import Final
 from zetcd.runtime.files.durable import File, FileSystem, ReadFailed
 
 SYNCED_NAME: Final = "synced"
-#: The offset, followed by a check value: the offset XOR the segment's seed XOR the directory's ``place``.
+#: The file format consists of the offset and a check value. The check value is the XOR of the offset, the segment's
+#: seed and the directory's ``place``.
 _NOTE: Final = struct.Struct(">QQ")
 
 
 class SyncedEnd:
-    """The record of one log's durable end. A missing or damaged record is ignored."""
+    """The file that records how far a log has been synced. It is ignored if it is missing or damaged."""
 
     def __init__(
         self, filesystem: FileSystem, directory: str, place: int, former_place: int | None = None
     ) -> None:
-        """Locate the file without accessing it. ``place`` distinguishes the directory from its copies.
+        """Store the settings without accessing the file.
 
-        A record that was written with ``former_place`` is also accepted.
+        ``place`` is a number that distinguishes the directory from any copy of it.
+
+        A file whose check value was computed with ``former_place`` is also accepted.
         """
         self.path = f"{directory}/{SYNCED_NAME}"
         self._filesystem = filesystem
@@ -39,14 +43,14 @@ class SyncedEnd:
         self._file: File | None = None
 
     def read(self, seed: int) -> int:
-        """Return the durable end offset of the segment with ``seed``, or 0 if it is unknown."""
+        """Return the offset up to which the segment with ``seed`` is durable, or 0 if it is unknown."""
         try:
             with closing(self._filesystem.open(self.path, is_read_only=True)) as file:
                 offset, mixed = _NOTE.unpack(file.pread(_NOTE.size, 0))
         except (FileNotFoundError, struct.error):
             return 0
         except ReadFailed:
-            # Remove the file, because overwriting part of an unreadable page would fail too.
+            # Remove the unreadable file, because a partial write to the bad page would also fail.
             self._filesystem.unlink(self.path)
             return 0
         return int(offset) if mixed ^ offset ^ seed in (self._place, self._former_place) else 0
@@ -56,7 +60,7 @@ class SyncedEnd:
         try:
             (self._file or self._open()).pwrite(_NOTE.pack(offset, offset ^ seed ^ self._place), 0)
         except OSError as error:
-            # Ignore a full disk, because the older record is still valid and the member must be able to start.
+            # Ignore disk-full errors, because the previous record is still valid and the member must be able to start.
             if error.errno not in (errno.ENOSPC, errno.EDQUOT):
                 raise
 

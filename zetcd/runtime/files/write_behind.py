@@ -1,6 +1,7 @@
-"""Writes back the dirty pages of the store and of large temporary files at a steady rate.
+"""Flushes dirty pages from the store and from large temporary files at a steady rate.
 
-Left alone, the kernel writes hundreds of megabytes at once after half a minute, and the log's fdatasync waits for them.
+By default, the kernel waits about 30 seconds and then writes hundreds of megabytes at once, which blocks the log's
+fdatasync.
 """
 
 from __future__ import annotations
@@ -12,33 +13,33 @@ from typing import Final
 
 from zetcd.runtime.files.durable import File
 
-#: The minimum and maximum number of bytes whose write-back starts in one step.
+#: The minimum and maximum number of bytes to submit for writeback in one step.
 STEP_BYTES_MIN: Final = 512 * 1024
 STEP_BYTES_MAX: Final = 8 * STEP_BYTES_MIN
-#: The interval between the passes of a `Sweep`.
+#: The interval between `Sweep` passes over the file.
 SWEEP_SECONDS: Final = 4.0
 #: The maximum number of steps in one pass.
 SWEEP_STEPS: Final = 160
 
 _SYNC_FILE_RANGE: Final = ctypes.CDLL(None).sync_file_range
 _SYNC_FILE_RANGE.argtypes = (ctypes.c_int, ctypes.c_int64, ctypes.c_int64, ctypes.c_uint)
-#: SYNC_FILE_RANGE_WRITE, which neither waits for the disk nor hides an error from a later fsync.
+#: The SYNC_FILE_RANGE_WRITE flag. It does not wait for the disk or hide errors from a later fsync.
 _START_WRITING: Final = 2
 
 
 class WriteBehind:
-    """Gradually starts the write-back of a file that is being appended to."""
+    """Gradually submits a file for writeback as data is appended to it."""
 
     def __init__(self, file: File, bytes_per_second: int, now: float) -> None:
         self._file = file
         self._bytes_per_second = bytes_per_second
-        #: The number of bytes whose write-back has started.
+        #: The number of bytes submitted for writeback so far.
         self.handed_bytes = 0
-        #: The time of the last write-back step.
+        #: The time of the most recent writeback step.
         self._handed_at = now
 
     def advance(self, now: float) -> None:
-        """Start the write-back of as many bytes as the elapsed time allows, without waiting for the disk."""
+        """Submit as many bytes for writeback as the rate limit allows, without waiting for the disk."""
         allowed = int((now - self._handed_at) * self._bytes_per_second)
         size = min(allowed, STEP_BYTES_MAX, self._file.size() - self.handed_bytes)
         if size >= STEP_BYTES_MIN:
@@ -48,21 +49,21 @@ class WriteBehind:
 
 
 class Sweep:
-    """Scans a randomly written file every few seconds, and starts the write-back of its dirty pages.
+    """Makes a pass over a random-access file every few seconds to start writeback of its dirty pages.
 
-    This is only an optimization, so errors are ignored. The pages stay in the cache.
+    This is only an optimization, so errors are ignored. The pages remain in the page cache.
     """
 
     def __init__(self, path: Path) -> None:
-        """Sweep whichever file is currently at this path."""
+        """Sweep the file at ``path``, or any file that later replaces it."""
         self._path = path
-        #: The range that the current pass has yet to cover.
+        #: The byte range that remains to be processed in the current pass.
         self.offset = self._end = 0
         self._changed_ns = 0
         self._next_pass = self._next_step = 0.0
 
     def advance(self, now: float) -> None:
-        """Run a step if one is due. A new pass starts only if the file has changed."""
+        """Perform the next writeback step if it is due. A new pass starts only if the file has changed."""
         with contextlib.suppress(OSError):
             if self.offset >= self._end and now >= self._next_pass:
                 self._begin(now)
@@ -70,7 +71,7 @@ class Sweep:
                 self._step(now)
 
     def wake_at(self) -> float:
-        """Return when the next step is due, or infinity between passes. Starting a pass needs no timer."""
+        """Return when the next step is due, or infinity between passes. No timer is needed to start a pass."""
         return self._next_step if self.offset < self._end else float("inf")
 
     def _begin(self, now: float) -> None:

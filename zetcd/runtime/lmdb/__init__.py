@@ -1,9 +1,9 @@
-"""Keeps the store in LMDB, behind the interface of `zetcd.core.mvcc.backend`.
+"""The LMDB implementation of the storage interface defined in `zetcd.core.mvcc.backend`.
 
-One process writes the store, and many read it (`backend`). Values are checksummed, and may be compressed and
-encrypted (`encoded_table`). The file stays on a tmpfs while it fits its memory budget, and otherwise on the disk
-(`placement`).
+The store has one writer process and many readers (see `backend`). Values are checksummed, and may also be compressed
+and encrypted (see `encoded_table`). The store file resides on a tmpfs as long as it fits within its memory budget, and
+on disk otherwise (see `placement`).
 
-Commits do not wait for the disk, because the log is the source of truth. After a restart, `trust` decides whether
-the file can be used, or must be rebuilt from a checkpoint and the log.
+Commits are not synced to disk, because the log is the source of truth. After a restart, the `trust` module determines
+whether the store file can be reused or must be rebuilt from a checkpoint and the log.
 """

@@ -1,9 +1,10 @@
-"""Sizes the memory map of an LMDB file, which is always much larger than the file.
+"""Chooses the size of an LMDB file's memory map. The map is always much larger than the file.
 
-LMDB cannot write past the end of its map. The quota counts pages in use, but the file grows beyond them, because a
-large value needs adjacent pages. Address space costs neither memory nor disk, so the map is made very large. Where
-the operating system grants less (``ulimit -v``, ``LimitAS=``, processors with few address bits), the map is as
-large as it can be, and `BackendSize.room_bytes` makes the member refuse writes before the map is full.
+LMDB cannot write past the end of its map. The quota counts only the pages in use, but the file can grow larger than
+that because large values require contiguous pages. Unused address space consumes neither memory nor disk space, so the
+map is made very large. If address space is restricted (by ``ulimit -v``, ``LimitAS=`` or a CPU with few address bits),
+the largest possible map is used, and the member relies on `BackendSize.room_bytes` to reject writes before the map
+fills up.
 """
 
 from __future__ import annotations
@@ -18,17 +19,18 @@ import lmdb
 
 from zetcd.errors import ConfigError
 
-#: py-lmdb has two engines with different page layouts. zetcd parses the pages of LMDB 0.9, whatever the default is.
+#: py-lmdb provides two engines with different page layouts. zetcd parses pages in the LMDB 0.9 layout, so it always
+#: selects that engine.
 _ENGINE: Final = 0
 _MIB: Final = 1024 * 1024
 #: One eighth of the map is reserved for in-flight writes, and for writes that are allowed during an alarm.
 _RESERVE_SHARE: Final = 8
-#: The upper limit on that reserved space.
+#: The maximum amount of map space to reserve.
 _RESERVE_BYTES_MAX: Final = 256 * _MIB
 
 
 class EnvironmentOptions(TypedDict):
-    """The arguments of `lmdb.open` other than the path and the map size."""
+    """The arguments to pass to `lmdb.open`, apart from the path and the map size."""
 
     readonly: bool
     create: bool
@@ -48,20 +50,20 @@ class EnvironmentOptions(TypedDict):
 def open_mapped(
     path: Path, map_bytes: int, **options: Unpack[EnvironmentOptions]
 ) -> lmdb.Environment:
-    """Open an LMDB environment with a map of ``map_bytes``, or the largest map that this process can get.
+    """Open an LMDB environment with a map size of ``map_bytes``, or as close to that size as possible.
 
     Raises:
-        lmdb.Error: not even the file itself can be mapped, or it is not an LMDB file.
-        ConfigError: py-lmdb was built without the engine that zetcd needs.
+        lmdb.Error: the file is too large to map at all, or is not an LMDB file.
+        ConfigError: py-lmdb was built without the required engine.
     """
     _require_engine()
     if options["create"] and options["subdir"] and not options["readonly"]:
-        # LMDB would create the directory with a file's mode, so that only root could enter it. If this fails, LMDB
-        # reports the error later.
+        # Create the directory here, because LMDB would use the file mode and make it inaccessible to everyone but root.
+        # If this fails, LMDB reports the error later.
         with suppress(OSError):
             path.mkdir(mode=0o700)
     file = path / "data.mdb" if options["subdir"] else path
-    # A file that is larger than planned needs room to grow.
+    # Leave room for growth even if the file is already larger than expected.
     size = min(max(map_bytes, 2 * _size_of(file)), _address_space())
     while True:
         size = -(-size // _MIB) * _MIB or _MIB
@@ -78,15 +80,17 @@ def _require_engine() -> None:
         lmdb.version(lib_version=_ENGINE)
     except lmdb.Error as error:
         raise ConfigError(
-            f"zetcd needs LMDB 0.9; install the package lmdb with its bundled library ({error})"
+            f"zetcd requires LMDB 0.9; install the lmdb package with its bundled library ({error})"
         ) from error
 
 
 def room_bytes(environment: lmdb.Environment, page_bytes: int, *, is_for_copy: bool = False) -> int:
-    """Return how much the file may grow before writes are refused; negative if they already are.
+    """Return how many bytes the file can grow before writes are rejected.
 
-    With ``is_for_copy``, return how much it may grow before a copy must be abandoned. A copy in progress makes the file
-    grow, so it is abandoned before any write is refused.
+    The result is negative if writes are already being rejected.
+
+    If ``is_for_copy`` is set, return how much the file can grow before a copy in progress must be aborted. Copying
+    causes the file to grow, so the copy is aborted before any writes are rejected.
     """
     info = environment.info()
     map_bytes = info["map_size"]
@@ -95,7 +99,7 @@ def room_bytes(environment: lmdb.Environment, page_bytes: int, *, is_for_copy: b
 
 
 def _size_of(file: Path) -> int:
-    """Return a file's size, or 0 if it is missing, as it may be while the writer replaces it."""
+    """Return a file's size, or 0 if it is missing. It can be missing while the writer is replacing it."""
     try:
         return file.stat().st_size
     except FileNotFoundError:

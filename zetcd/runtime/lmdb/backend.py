@@ -1,10 +1,10 @@
-"""Keeps the store's tables in LMDB; implements `zetcd.core.mvcc.backend`.
+"""Implements `zetcd.core.mvcc.backend` on top of LMDB.
 
-Only the apply actor writes. Any number of other processes read through their own `LmdbBackend` of the same directory,
-opened with ``readonly=True``. A process must not open the same directory twice.
+The apply actor is the only writer. Any number of other processes can read the store by opening their own `LmdbBackend`
+on the same directory with ``readonly=True``. A process must not open the same directory twice.
 
-LMDB never syncs here, because the log is the source of truth. `zetcd.runtime.lmdb.trust` decides whether the file can
-be used after a restart. Each table is a named database in the single file ``data.mdb``.
+Syncing is disabled in LMDB because the log is the source of truth. `zetcd.runtime.lmdb.trust` determines whether the
+file can be reused after a restart. Each table is a named database within a single file, ``data.mdb``.
 """
 
 from __future__ import annotations
@@ -45,10 +45,10 @@ from zetcd.runtime.lmdb.pages import free_pages
 from zetcd.runtime.lmdb.read_ahead import ReadAhead
 from zetcd.runtime.lmdb.table import LmdbReadTable, LmdbWriteTable, Pair
 
-#: The limit on concurrent readers. It allows for 32 gateways, the watch and snapshot actors and tools, including their
-#: spare transactions.
+#: The maximum number of concurrent readers. This is enough for 32 gateways, the watch and snapshot actors, and tools,
+#: along with their spare transactions.
 _READERS_MAX: Final = 512
-#: The number of read transactions that are kept for reuse, so that beginning one needs no system call.
+#: The number of read transactions to cache for reuse, so that starting a transaction does not require a system call.
 _SPARE_TRANSACTIONS: Final = 4
 
 _META: Final = int(Table.META)
@@ -56,7 +56,7 @@ _TABLE_NAMES: Final = tuple(table.name.lower().encode() for table in Table)
 
 
 class LmdbBackend:
-    """The tables of one member in one LMDB environment."""
+    """A member's tables, stored in a single LMDB environment."""
 
     def __init__(  # noqa: PLR0913 - independent of each other, by name
         self,
@@ -69,22 +69,23 @@ class LmdbBackend:
         keys: EncryptionKeys | None = None,
         has_values: bool = True,
     ) -> None:
-        """Open the tables, creating them unless ``readonly``.
+        """Open the tables, creating them if necessary unless ``readonly`` is set.
 
         Args:
-            directory: Where the file is, or the file itself if ``is_file``.
-            map_bytes: The file's size limit, lowered if address space is short and raised if the file is larger.
-            readonly: Do not write tables; the reader is still registered in LMDB's lock file.
-            has_writer: If False, no lock file is used and, with ``readonly``, nothing is touched.
-            is_file: ``directory`` is the LMDB file, whatever it is called.
-            keys: Decrypt and encrypt values, or None without encryption.
-            has_values: If False, values are not read, so their keys may be missing.
+            directory: The directory that contains the LMDB file, or the file itself if ``is_file`` is set.
+            map_bytes: The maximum file size. It is reduced if address space is limited, and increased if the file is
+                already larger.
+            readonly: Whether to open the tables read-only. The reader is still registered in LMDB's lock file.
+            has_writer: If False, no lock file is used. If ``readonly`` is also set, no files are modified.
+            is_file: Whether ``directory`` is the path of the LMDB file itself, which can have any name.
+            keys: The keys used to encrypt and decrypt values, or None if encryption is disabled.
+            has_values: If False, no values will be read, so the encryption keys are not required.
 
         Raises:
-            MissingEncryptionKey: values are encrypted with a key that ``keys`` lacks.
-            NotCapable: read-only, and the writer has not created the tables yet, or has just put
-                another file in their place; try again.
-            OSError: nobody writes the file, and it is larger than the address space that is left.
+            MissingEncryptionKey: values are encrypted with a key that is not in ``keys``.
+            NotCapable: in read-only mode, the writer has not created the tables yet or has just replaced the file. The
+                caller should retry.
+            OSError: the file has no writer and does not fit in the remaining address space.
         """
         self._file = directory if is_file else directory / "data.mdb"
         self._readonly = readonly
@@ -94,7 +95,7 @@ class LmdbBackend:
         try:
             self._environment = open_mapped(
                 directory,
-                # A file without a writer does not grow, and LMDB enlarges the map to the file's size.
+                # Without a writer, the file cannot grow, so let LMDB size the map to fit the file.
                 map_bytes if has_writer or not readonly else 0,
                 readonly=readonly,
                 create=not readonly,
@@ -105,7 +106,7 @@ class LmdbBackend:
                 metasync=False,
                 writemap=False,
                 readahead=False,
-                # Without meminit, the process's memory leaks into the unused parts of pages.
+                # Without meminit, leftover data from process memory can leak into the unused parts of pages.
                 meminit=keys is not None,
                 max_readers=_READERS_MAX,
                 max_dbs=len(Table),
@@ -115,7 +116,8 @@ class LmdbBackend:
             raise self._not_opened(error, has_writer=has_writer) from error
         try:
             self._databases = self._open_tables(may_be_old=readonly and not has_writer)
-            # Keep the file open, so that a gateway still works after its clients have used up its descriptors.
+            # Keep the file open so that a gateway continues to work even if client connections exhaust its file
+            # descriptors.
             self._descriptor = os.open(self._file, os.O_RDONLY | os.O_CLOEXEC)
         except (lmdb.NotFoundError, lmdb.ReadonlyError, FileNotFoundError) as error:
             self._environment.close()
@@ -137,12 +139,13 @@ class LmdbBackend:
 
     def _not_opened(self, error: lmdb.Error, *, has_writer: bool) -> Exception:
         """Translate an error that LMDB raised while opening the file."""
-        # Rely on the error code, because the writer may have created the file in the meantime.
+        # Check the error code rather than whether the file exists, because the writer may have created it in the
+        # meantime.
         if self._readonly and error.code == errno.ENOENT:
             return NotCapable("the store is not ready yet")
         if not has_writer and isinstance(error, lmdb.MemoryError):
-            # Report this like a full disk, so that the caller abandons the copy.
-            reason = "no address space left (ulimit -v, LimitAS=)"
+            # Report this in the same way as a full disk, so that the caller aborts the copy.
+            reason = "out of address space (check ulimit -v or LimitAS=)"
             return OSError(errno.ENOMEM, reason, str(self._file))
         return error
 
@@ -196,17 +199,17 @@ class LmdbBackend:
         return self._environment.info()["map_size"]
 
     def reader_check(self) -> int:
-        """Free the slots of dead readers, which prevent page reuse, and return how many were freed."""
+        """Release the slots held by dead readers so that pages can be reused. Return the number released."""
         return self._environment.reader_check()
 
     def open_reads(self) -> int:
-        """Return how many read transactions are open, in all processes."""
-        # The listing has a heading and one line per reader, whose last column is the transaction id.
+        """Return the number of open read transactions across all processes."""
+        # The output has a header line followed by one line per reader. The last column is the transaction id.
         readers = self._environment.readers().splitlines()[1:]
         return sum(not line.endswith("-") for line in readers)
 
     def sync(self) -> None:
-        """Write every page to disk. This is called only before a clean stop."""
+        """Flush all pages to disk. This is called only during a clean shutdown."""
         self._environment.sync(True)
 
     def copy(self, directory: Path) -> None:
@@ -215,16 +218,16 @@ class LmdbBackend:
         self._environment.copy(str(directory), compact=True)
 
     def begin_copy(self) -> LmdbCopy:
-        """Start reading a point-in-time copy of the file in slices, without blocking other processes."""
+        """Start an incremental, point-in-time copy of the file. This does not block other processes."""
         return LmdbCopy(self._environment, self._descriptor, self._page_bytes)
 
     def pairs_after(
         self, table: Table, last: Pair | None, *, pairs_max: int, bytes_max: int
     ) -> list[Pair]:
-        """Return a table's pairs in order, starting after ``last``, or at the beginning if it is None.
+        """Return a table's key-value pairs in order, starting after ``last``, or at the beginning if it is None.
 
-        The result has at most ``pairs_max`` pairs, and only its last pair may exceed ``bytes_max``. A short result
-        does not mean that the table has ended. Values are returned as stored, without being verified or decoded.
+        Reading stops after ``pairs_max`` pairs, or as soon as the total size reaches ``bytes_max``, so a short result
+        does not indicate the end of the table. Values are returned as stored, without being verified or decoded.
         """
         self._read_ahead.begin_scan()
         with self._environment.begin() as transaction:
@@ -241,25 +244,25 @@ class LmdbBackend:
             return pairs
 
     def append_pairs(self, table: Table, pairs: list[Pair]) -> None:
-        """Append pairs that sort after all existing ones, in a transaction of their own."""
+        """Append key-value pairs in a separate transaction. They must sort after all existing pairs."""
         with self._environment.begin(write=True) as transaction:
             cursor = transaction.cursor(self._databases[table])
             consumed, _ = cursor.putmulti(pairs, dupdata=True, append=True)
             if consumed != len(pairs):
-                raise InvariantViolation("appended pairs do not follow")
+                raise InvariantViolation("appended pairs must sort after all existing pairs")
 
     def close(self) -> None:
-        """Close the environment; calling this again does no harm. No transaction may be open."""
+        """Close the environment. There must be no open transactions. This is safe to call more than once."""
         self._environment.close()
         if self._descriptor >= 0:
             os.close(self._descriptor)
             self._descriptor = -1
 
     def _open_tables(self, *, may_be_old: bool) -> tuple[lmdb._Database, ...]:
-        """Open or create all tables. A read-only store of version 0.1.0 lacks the last table."""
+        """Open or create all tables. When a 0.1.0 store is opened read-only, the last table does not exist."""
         *tables, last = Table
-        # Create missing tables only in a new store, because in an older one that would hide data loss. Each table takes
-        # one transaction to create, so the transaction id shows whether the store is new.
+        # Create missing tables only in a new store, because doing so in an existing store would hide data loss.
+        # Creating each table takes one transaction, so the transaction id shows whether the store is new.
         is_new = self._environment.info()["last_txnid"] < len(Table)
         databases = [self._open_table(table, may_create=is_new) for table in tables]
         try:
@@ -282,7 +285,7 @@ class LmdbBackend:
 
 
 def inode_of(directory: Path) -> int:
-    """Return the inode of a directory, which survives a rename; 0 if it does not exist."""
+    """Return a directory's inode number, or 0 if it does not exist. Renaming does not change the number."""
     try:
         return directory.stat().st_ino
     except FileNotFoundError:
@@ -300,7 +303,7 @@ def _seek_after(cursor: lmdb.Cursor[bytes], table: Table, last: Pair) -> bool:
 
 
 class _MissingTable:
-    """An empty `ReadTable` that replaces a table missing from an earlier version's file."""
+    """An empty `ReadTable`, used in place of a table that is missing from an older version's file."""
 
     def get(self, key: bytes) -> bytes | None:
         return None
@@ -366,7 +369,7 @@ class LmdbReadTransaction:
         read_ahead: ReadAhead,
         keys: EncryptionKeys | None = None,
     ) -> None:
-        """Wrap a transaction of LMDB; ``keys`` decrypt values."""
+        """Wrap an LMDB transaction, using ``keys`` to decrypt values."""
         self._transaction = transaction
         self._databases = databases
         self._read_ahead = read_ahead
@@ -409,7 +412,7 @@ class LmdbReadTransaction:
 
 
 class LmdbWriteTransaction:
-    """The write transaction, of which only one can be open at a time."""
+    """A write transaction. Only one can be open at a time."""
 
     __slots__ = (
         "_has_checksums",
@@ -432,7 +435,7 @@ class LmdbWriteTransaction:
         keys: EncryptionKeys | None = None,
         observe_commit: Callable[[float], None] | None = None,
     ) -> None:
-        """Wrap a write transaction of LMDB; errors name ``file``, and ``keys`` encrypt values."""
+        """Wrap an LMDB write transaction, using ``keys`` to encrypt values and ``file`` in error messages."""
         self.file = file
         self.keys = keys
         self._observe_commit = observe_commit
@@ -458,9 +461,9 @@ class LmdbWriteTransaction:
         return encoded(rows, table, self, self.keys, has_checksums)
 
     def convert(self, *, has_checksums: bool) -> None:
-        """Rewrite all values with or without checksums. Use this only for a small or empty store.
+        """Rewrite all values to add or remove checksums. Use this only on a small or empty store.
 
-        Table handles that were opened before this call must not be used afterwards.
+        Any table handles opened before this call must no longer be used.
         """
         plain = [table for table in Table if table not in MULTI_VALUE_TABLES]
         rows = [(table, row) for table in plain for row in self.table(table).scan(b"", None)]
@@ -506,7 +509,7 @@ class LmdbWriteTransaction:
 def _has_checksums(
     transaction: lmdb.Transaction[bytes], databases: tuple[lmdb._Database, ...]
 ) -> bool:
-    """Return whether a store has checksums in the state that ``transaction`` sees."""
+    """Return whether the store has checksums, as seen by ``transaction``."""
     meta = databases[_META]
     if transaction.get(CHECKSUMS_KEY, None, meta) is not None:
         return True
@@ -515,14 +518,14 @@ def _has_checksums(
 
 
 def _is_encoded(table: Table, keys: EncryptionKeys | None, has_checksums: bool) -> bool:
-    """Return whether a table's values are encoded in the file, and must be decoded for readers."""
+    """Return whether a table's values are stored in encoded form and must be decoded when read."""
     if has_checksums:
         return table not in MULTI_VALUE_TABLES
     return keys is not None and table in ENCRYPTED_TABLES
 
 
 def _raise_named(error: lmdb.Error, file: Path) -> NoReturn:
-    """Raise the error for a failed write transaction. A write that the disk refused is never retried."""
+    """Raise the appropriate exception for a failed write transaction. Failed disk writes are never retried."""
     failure = disk_failure(error, file)
     if failure is None:
         raise error

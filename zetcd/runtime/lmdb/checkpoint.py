@@ -1,4 +1,4 @@
-"""Adapts LMDB stores for making checkpoints and for restoring them."""
+"""Adapters for creating checkpoints from LMDB stores and restoring stores from checkpoints."""
 
 from __future__ import annotations
 
@@ -29,7 +29,7 @@ class LmdbSource:
         return self._backend.size()
 
     def begin_copy(self) -> LmdbCopy:
-        """See `CheckpointSource.begin_copy`. A read transaction stays open until the copy is closed."""
+        """See `CheckpointSource.begin_copy`. A read transaction remains open until the copy is closed."""
         return self._backend.begin_copy()
 
     def describe(self, path: str) -> TablesDescription:
@@ -51,7 +51,7 @@ def describe_tables(path: str, *, map_bytes: int) -> TablesDescription:
 
 
 def store_maker(map_bytes: int = MAP_BYTES_MIN) -> StoreMaker:
-    """Return a factory of private stores with checksums, each of which may grow to ``map_bytes``."""
+    """Return a factory that creates private, checksummed stores with a maximum size of ``map_bytes``."""
 
     def make(path: str, keys: EncryptionKeys | None) -> LmdbBackend:
         backend = LmdbBackend(

@@ -1,21 +1,22 @@
 """Defragments an LMDB store while writes continue, returning its free pages to the file system.
 
-The tables are copied into a new file in key order, one slice at a time. The writer continues between slices, and
-its changes to rows that are already copied are mirrored in the copy:
+The tables are copied to a new file in key order, one slice at a time. Writes continue between slices, and any change to
+a row that has already been copied is also applied to the copy:
 
     table REV     1 2 3 4 5 6 7 | 8 9 ...
-                  copied: mirrored   not yet: will be copied as it is then
+                  copied, mirrored   will be copied later, with any changes
 
-The copy therefore needs no pinned transaction, journal or catch-up phase. Once the last pair is copied, both files have
-the same content, and the directories are swapped (`placement` may also move the store this way):
+Because changes are mirrored, there is no need for a long-lived transaction, a journal or a catch-up phase. Once the
+last pair has been copied, the two files have the same contents and their directories are swapped (`placement` can use
+the same mechanism to move the store):
 
     db → db.replaced-<n>    db.defragmented-<n> → db    each reader reopens the store
 
-A crash between the renames leaves no ``db``, and the store is rebuilt from a checkpoint and the log. Nothing is
-synced, because the log is the source of truth.
+If a crash occurs between the two renames, ``db`` is missing and the store is rebuilt from a checkpoint and the log.
+Nothing is synced, because the log is the source of truth.
 
-Rows are copied as they are, with their checksums, so damage stays visible. A copy that adds or removes checksums
-re-encodes the values of the plain tables instead.
+Rows are copied verbatim, including their checksums, so any damage remains detectable. When checksums are being added or
+removed, the values in the plain tables are re-encoded instead.
 """
 
 from __future__ import annotations
@@ -43,17 +44,17 @@ from zetcd.runtime.lmdb.placement import Placement
 from zetcd.runtime.lmdb.table import LmdbWriteTable, Pair
 from zetcd.runtime.processes.process import trim_heap
 
-#: The maximum number of pairs in one slice, which takes a few milliseconds. A caller that also serves requests asks for
-#: fewer.
+#: The maximum number of key-value pairs per slice. A full slice takes a few milliseconds to copy, so callers that also
+#: serve requests use smaller slices.
 SLICE_PAIRS_MAX: Final = 2_000
-#: The maximum size of one slice.
+#: The maximum number of bytes to copy per slice.
 SLICE_BYTES_MAX: Final = 256 * 1024
 
 
 class Defragmentation:
     """A defragmented copy of the store that is still being written.
 
-    Invariant: unless ``failure`` is set, the copy holds exactly the tables before ``_table``, and the pairs of
+    Invariant: unless ``failure`` is set, the copy contains exactly the tables before ``_table`` and the pairs in
     ``_table`` up to ``_last``.
     """
 
@@ -64,12 +65,12 @@ class Defragmentation:
         map_bytes: int,
         has_checksums: bool | None = None,
     ) -> None:
-        """Copy ``source`` into the new ``directory``.
+        """Create ``directory`` and start copying ``source`` into it.
 
-        ``has_checksums`` selects the format of the copy, or is None to keep the current format.
+        ``has_checksums`` specifies whether the copy has checksums. Pass None to keep the current format.
 
         Raises:
-            OSError, lmdb.Error: there is not enough space; a partial copy may remain.
+            OSError, lmdb.Error: there is not enough space. A partial copy may be left behind.
         """
         wanted, room = source.size().used_bytes, _room_beside(directory)
         if room < wanted:
@@ -88,7 +89,7 @@ class Defragmentation:
         self._source = source
         self._table = Table.REV
         self._last: Pair | None = None
-        #: Why the copy was abandoned, or an empty string if it was not.
+        #: The reason that the copy was aborted, or an empty string if it is still valid.
         self.failure = ""
         self.is_complete = False
 
@@ -112,7 +113,8 @@ class Defragmentation:
                 self.fail(error)
                 return
             self._last = pairs[-1]
-            # Check for the table's end in this step, or a steady writer could keep the copy from ever finishing.
+            # Check for the end of the table in the same step. Otherwise, continuous writes could prevent the copy from
+            # ever finishing.
             if self._following(1):
                 return
         self._check_count()
@@ -122,21 +124,23 @@ class Defragmentation:
             self._table, self._last = Table(self._table + 1), None
 
     def _check_count(self) -> None:
-        """Refuse a table that has lost rows, because the copy's new row count would hide the loss."""
+        """Raise an error if the table has lost rows, because the copy's new row count would hide the loss."""
         with self._source.read() as source, self.copy.read() as copy:
             if self.converts(self._table):
                 counted, there = source.table(self._table).count(), copy.table(self._table).count()
             else:
                 counted, there = source.rows_count(self._table), copy.rows_count(self._table)
         if there != counted:
-            raise damage(f"table {self._table.name.lower()}: {there} of {counted} rows are present")
+            raise damage(
+                f"table {self._table.name.lower()}: expected {counted} rows but found {there}"
+            )
 
     def converts(self, table: Table) -> bool:
         """Whether the values of ``table`` are re-encoded, rather than copied as raw rows."""
         return self._converts and table not in MULTI_VALUE_TABLES
 
     def _following(self, pairs_max: int) -> list[Pair]:
-        """Return the next pairs of the store."""
+        """Return the next key-value pairs to copy from the store."""
         last = self._last
         if not self.converts(self._table):
             return self._source.pairs_after(
@@ -173,7 +177,7 @@ class Defragmentation:
             self.is_complete = True
 
     def fail(self, error: Exception) -> None:
-        """Abandon the copy; the store stays in use."""
+        """Abort the copy. The original store remains in use."""
         self.failure = self.failure or str(error)
 
     def covers(self, table: Table) -> bool:
@@ -181,19 +185,19 @@ class Defragmentation:
         return table <= self._table and not self.failure
 
     def is_copied(self, table: Table, pair: Pair) -> bool:
-        """Whether the copy has already passed the position of a pair."""
+        """Return whether copying has already progressed past the given pair."""
         if table != self._table:
             return table < self._table
         return self._last is not None and pair <= self._last
 
 
 def _room_beside(directory: Path) -> int:
-    """Return the space available for a copy in ``directory``, which need not exist yet."""
+    """Return the space available for a copy in ``directory``. The directory does not have to exist yet."""
     return room_for_copies(os.statvfs(directory.parent))
 
 
 class _MirroredTable(LmdbWriteTable):
-    """A table of the store whose changes are made in the copy too."""
+    """A store table that mirrors changes to the defragmented copy if the affected rows were already copied."""
 
     __slots__ = ("_defragmentation", "_mirror", "_table")
 
@@ -213,7 +217,7 @@ class _MirroredTable(LmdbWriteTable):
 
     def put(self, key: bytes, value: bytes) -> None:
         super().put(key, value)
-        # In a plain table only the key matters, whichever value was copied.
+        # In a plain table, the key alone determines whether a row has been copied.
         if self._defragmentation.is_copied(self._table, (key, b"")):
             self._try(lambda: self._mirror.put(key, value))
 
@@ -236,7 +240,7 @@ class _MirroredTable(LmdbWriteTable):
         return super().discard(key, value)
 
     def _try(self, change: Callable[[], object]) -> None:
-        """Make a change in the copy. A failure abandons the copy, but does not affect the store."""
+        """Apply a change to the copy. If this fails, the copy is aborted but the store is not affected."""
         if self._defragmentation.failure:
             return
         try:
@@ -246,7 +250,7 @@ class _MirroredTable(LmdbWriteTable):
 
 
 class _MirroredTransaction(LmdbWriteTransaction):
-    """A write transaction on the store, paired with one on the copy."""
+    """A pair of write transactions, one on the store and one on its defragmented copy."""
 
     __slots__ = ("_defragmentation", "_mirror")
 
@@ -274,7 +278,7 @@ class _MirroredTransaction(LmdbWriteTransaction):
         return opened
 
     def _mirror_value(self, table: Table, key: bytes, value: bytes | None) -> None:
-        """Mirror a change in a copy that has a different format. A value of None deletes the key."""
+        """Apply a change to a copy that uses a different format. A value of None deletes the key."""
         running = self._defragmentation
         if running.failure or not running.is_copied(table, (key, b"")):
             return
@@ -295,14 +299,14 @@ class _MirroredTransaction(LmdbWriteTransaction):
         try:
             self._mirror.__exit__(kind, error, trace)
         except (DiskFailed, lmdb.Error) as failure:
-            # The mirror re-raises an error from the store's transaction. That is not a failure of the copy.
+            # If the mirror merely re-raised the error from the store's transaction, the copy itself has not failed.
             if failure is not error:
                 self._defragmentation.fail(failure)
         super().__exit__(kind, error, trace)
 
 
 class DefragmentableStore:
-    """The writer's backend, whose file can be replaced while it is in use."""
+    """The backend used by the writer. Its underlying file can be replaced while it is in use."""
 
     def __init__(
         self,
@@ -314,16 +318,16 @@ class DefragmentableStore:
         removes_old: bool = True,
         placement: Placement | None = None,
     ) -> None:
-        """Take ownership of ``backend``, which is open in ``directory``, and remove the leftovers of a crash.
+        """Take ownership of the ``backend`` for ``directory``, and remove any files left behind by a crash.
 
         Args:
             backend: The store.
             directory: The store's directory.
-            map_bytes: The file's size limit.
+            map_bytes: The maximum file size.
             slice_pairs_max: The default number of pairs that `defragment_step` copies.
-            removes_old: Remove a file that was replaced. If False, another process does (`replaced_stores`), because
-                the disk takes long to free a large file.
-            placement: Chooses where copies are made; by default, beside ``directory``.
+            removes_old: Whether to remove the old file after replacing it. Freeing a large file is slow, so pass False
+                to leave this to another process (see `replaced_stores`).
+            placement: Determines where copies are created. By default, they are created next to ``directory``.
         """
         self._backend = backend
         self._observe_commit: Callable[[float], None] | None = None
@@ -332,7 +336,7 @@ class DefragmentableStore:
         self._slice_pairs_max = slice_pairs_max
         self._removes_old = removes_old
         self.placement = placement or Placement(directory)
-        #: Whether the next defragmentation produces a store with checksums, or None to keep the format.
+        #: Whether the next defragmentation should produce a store with checksums, or None to keep the current format.
         self.next_has_checksums: bool | None = None
         self._defragmentation: Defragmentation | None = None
         self.placement.remove_leftovers()
@@ -359,7 +363,10 @@ class DefragmentableStore:
         return self._backend.size(exact_from)
 
     def release_memory(self) -> None:
-        """Free a large transaction's pages. LMDB would otherwise keep up to 512 MiB of them until it is closed."""
+        """Free the memory used by a large transaction.
+
+        LMDB would otherwise retain up to 512 MiB of pages until the environment is closed.
+        """
         if self._defragmentation is None:
             self._backend.close()
             self._open()
@@ -375,7 +382,7 @@ class DefragmentableStore:
         self._backend.sync()
 
     def close(self) -> None:
-        """Close the store, abandoning any copy in progress."""
+        """Close the store, aborting any copy in progress."""
         if self._defragmentation is not None:
             self._give_up(self._defragmentation)
         self._backend.close()
@@ -388,10 +395,10 @@ class DefragmentableStore:
         return self._defragmentation is not None
 
     def begin_defragmentation(self) -> None:
-        """Start a copy. Only one may be in progress at a time.
+        """Start defragmenting the store. Only one defragmentation can run at a time.
 
         Raises:
-            OSError: there is no room for it.
+            OSError: there is not enough space for the copy.
         """
         assert self._defragmentation is None
         copy = self.placement.copy_directory(self._backend.size().used_bytes)
@@ -405,16 +412,18 @@ class DefragmentableStore:
             raise OSError(str(error)) from error
 
     def cancel_defragmentation(self, reason: str) -> None:
-        """Make the next `defragment_step` abandon the copy."""
+        """Abort the copy on the next call to `defragment_step`."""
         if self._defragmentation is not None:
             self._defragmentation.fail(OSError(reason))
 
     def defragment_step(self, pairs_max: int = 0) -> str | None:
-        """Copy ``pairs_max`` pairs, or the default number if 0. After the last slice, the copy replaces the store.
+        """Copy the next slice, and replace the store once the copy is complete.
+
+        The slice contains up to ``pairs_max`` pairs. Pass 0 to use the default.
 
         Returns:
-            None to continue, or "" on success, when every reader must reopen the store. Otherwise
-            the reason for the failure, which leaves the store unchanged.
+            None if there is more to copy, an empty string on success, or an error message on failure. On success, every
+            reader must reopen the store. On failure, the store is unchanged.
         """
         running = self._defragmentation
         assert running is not None
@@ -434,21 +443,24 @@ class DefragmentableStore:
         return ""
 
     def reopen_after(self, move: Callable[[], None]) -> None:
-        """Close the store while ``move`` replaces its file. No transaction or copy may be in progress."""
+        """Close the store, call ``move`` to replace its file, and reopen it.
+
+        There must be no transaction or copy in progress.
+        """
         assert self._defragmentation is None
         self._backend.close()
         move()
         self._open()
 
     def _switch(self, done: Defragmentation, old: Path | None) -> None:
-        """Switch to the copy that has replaced the store. No transaction may be open."""
+        """Switch to the copy that has replaced the store. There must be no open transactions."""
         self._defragmentation = None
         self._backend.close()
-        # Reopen the copy, because its map may have been limited while both files were mapped.
+        # Reopen the copy, because its map size may have been reduced while both files were mapped.
         done.copy.close()
         self._open()
         if self._removes_old and old is not None:
-            # Readers keep using their open file until they are notified.
+            # Readers can continue to use the deleted file until they are told to reopen the store.
             shutil.rmtree(old, ignore_errors=True)
 
     def _open(self) -> None:

@@ -1,13 +1,14 @@
-"""Transparently checksums, compresses and encrypts the values of the plain tables.
+"""Transparently checksums, compresses and encrypts the values in plain (single-value) tables.
 
-Either all values of a store have a checksum (`value_format`) or none has, so a damaged value cannot be mistaken for
-one in the old format. Unencrypted values are accepted while the store is being encrypted, and count as damage
-afterwards.
+Either every value in a store has a checksum (see `value_format`) or none does, so a damaged value cannot be mistaken
+for a value in the old format. Unencrypted values are accepted while the store is being encrypted, but are treated as
+damage once encryption is complete.
 
 Invariants
-    - Each value is bound to its table and key, so a record cannot be passed off as another revision.
-    - With checksums, a key counts as absent, and a scan as complete, only if the rows on both sides are intact.
-      This detects a search that was misdirected by a damaged key, because such a search ends next to that key.
+    - Each value is valid only for its own table and key, so one revision's record cannot be substituted for another's.
+    - In a store with checksums, a key is reported as absent, or a scan as complete, only if the adjacent rows on both
+      sides are intact. If a damaged key misdirects a search, the search ends next to that key, so the damage is
+      detected.
 """
 
 from __future__ import annotations
@@ -37,34 +38,34 @@ from zetcd.runtime.lmdb.value_format import (
     with_checksum,
 )
 
-#: The tables that hold clients' data and password hashes.
+#: The tables that contain client data and password hashes.
 ENCRYPTED_TABLES: Final = (Table.REV, Table.AUTH)
 #: The prefix of the META keys that are private to this module. Scans skip these keys.
 _OWN: Final = b"\0"
 _OWN_STOP: Final = b"\1"
-#: The META key that counts the continuation rows of split records in REV.
+#: The META key that stores the number of continuation rows used by split records in the REV table.
 _PARTS_KEY: Final = _OWN + b"parts"
-#: The rows that stay readable for earlier releases, so that those releases can refuse the store. The checksum is stored
-#: with a separate copy of each row.
+#: The rows that must remain readable by older releases so that those releases know to reject the store. Each of these
+#: rows has a separate copy that carries the checksum.
 _LEGIBLE_KEYS: Final = frozenset({IDENTITY_KEY, ENCRYPTION_KEY, FORMER_KEYS_KEY})
-#: The key of each additional part of a record is the record's key plus one of these suffixes.
+#: The suffixes that are appended to a record's key to form the keys of its continuation rows.
 _PART_SUFFIXES: Final = tuple([bytes([number + 1]) for number in range(PARTS_MAX)])
 _RECORD_KEY_BYTES: Final = 16
-#: The largest record that shares its page with others, even when it is encrypted.
+#: The size of the largest record that can still share a page with other records after encryption.
 _SMALL_BYTES_MAX: Final = SHARED_BYTES_MAX - OVERHEAD_BYTES - CHECKSUM_BYTES
-#: These are cached, because every transaction needs them and enum lookups are slow.
+#: Cache these enum members, because every transaction uses them and enum lookups are slow.
 _META: Final = Table.META
 _REV: Final = Table.REV
 
 
 def check_unmarked(state: bytes | None) -> None:
-    """Use the raw `STATE_KEY` row to check that a store without `CHECKSUMS_KEY` really has no checksums.
+    """Verify that a store without `CHECKSUMS_KEY` has no checksums, by inspecting the raw `STATE_KEY` row.
 
     Raises:
-        lmdb.CorruptedError: the store has checksums, but has lost that key.
+        lmdb.CorruptedError: the store has checksums, but `CHECKSUMS_KEY` is missing.
     """
     if state is not None and len(state) > STATE_BYTES and is_intact(_META, STATE_KEY, state):
-        raise damage("table meta: the mark of a store with checksums is missing")
+        raise damage("table meta: the store has checksums, but the checksum marker is missing")
 
 
 def encoded(
@@ -84,7 +85,7 @@ def encoded(
 
 
 class EncodedTable:
-    """A plain table with encoded values. It may be changed only in a write transaction."""
+    """A plain table with encoded values. It can be modified only within a write transaction."""
 
     def __init__(
         self,
@@ -101,7 +102,7 @@ class EncodedTable:
         self._has_checksums = has_checksums
         #: Whether the store is known to allow unencrypted values.
         self._is_mixed = False
-        #: Called for each change with the key and its value, or None for a deletion.
+        #: A callback that receives the key and new value for each change. The value is None for a deletion.
         self.mirror: Callable[[bytes, bytes | None], None] | None = None
 
     def get(self, key: bytes) -> bytes | None:
@@ -170,10 +171,11 @@ class EncodedTable:
         return self._delete(key)
 
     def renew(self, start: bytes, *, records_max: int, bytes_max: int) -> tuple[int, bytes | None]:
-        """Re-encrypt the values from ``start`` on that do not use the current key.
+        """Re-encrypt any values that do not use the current encryption key, beginning at ``start``.
 
         Returns:
-            The number of values examined, and the key to continue with, or None at the end.
+            The number of values examined and the key to resume from. The key is None if the end of the table was
+            reached.
         """
         assert self._keys is not None
         outdated: list[tuple[bytes, bytes]] = []
@@ -191,7 +193,7 @@ class EncodedTable:
             self.put(key, value)
         return count, following
 
-    # --- from the file: rows, then their content without the checksum, then the value ------------------
+    # --- reading: fetch the row, strip the checksum, decode the value ----------------------------------
 
     def _contents(self, start: bytes, stop: bytes | None) -> Iterator[tuple[bytes, bytes]]:
         if start and self._has_checksums:
@@ -239,14 +241,16 @@ class EncodedTable:
             raise damage(str(error)) from error
         if decrypted is content and not self._is_mixed:
             if CLEAR not in (load_encryption_keys(self._transaction) or (CLEAR,)):
-                raise damage(str(DamagedCiphertext("an encrypted store has an unencrypted record")))
+                raise damage(
+                    str(DamagedCiphertext("found an unencrypted record in an encrypted store"))
+                )
             self._is_mixed = True
         return decrypted
 
     def _damage_of(self, key: bytes, what: str) -> Exception:
         return damage(f"table {self._number.name.lower()}: row {key[:32].hex()} {what}")
 
-    # --- into the file --------------------------------------------------------------------------------
+    # --- writing --------------------------------------------------------------------------------------
 
     @property
     def _writable(self) -> LmdbWriteTable:
@@ -266,7 +270,7 @@ class EncodedTable:
     def _delete(self, key: bytes) -> bool:
         return self._writable.delete(key)
 
-    # --- operations only for indexes --------------------------------------------------------------------
+    # --- operations that only index tables support ------------------------------------------------------
 
     def first_values(
         self, start: bytes, stop: bytes | None, keys_max: int
@@ -303,7 +307,7 @@ def delete_own_rows(meta: WriteTable) -> None:
 
 
 class _History(EncodedTable):
-    """The table REV with checksums: a large record is compressed, and may take several rows."""
+    """The REV table in a store with checksums. Large records are compressed and may span multiple rows."""
 
     def last_key(self) -> bytes | None:
         key = self._rows.last_key()
@@ -376,14 +380,14 @@ class _History(EncodedTable):
 
 
 class _CompressedHistory(_History):
-    """The REV table without decompression, for readers that ignore the values or only copy them."""
+    """A view of the REV table that skips decompression, for readers that ignore or merely copy the values."""
 
     def _value(self, key: bytes, content: bytes) -> bytes:
         return content if self._keys is None else self._decrypted(self._keys, key, content)
 
 
 class _Meta(EncodedTable):
-    """The table META with checksums."""
+    """The META table in a store with checksums."""
 
     def _own_rows_count(self) -> int:
         return len(list(self._rows.scan(_OWN, _OWN_STOP)))
@@ -395,7 +399,7 @@ class _Meta(EncodedTable):
         if key not in _LEGIBLE_KEYS:
             return super()._verified(key, stored)
         if self._rows.get(_OWN + key) != self._stored(_OWN + key, stored):
-            raise self._damage_of(key, "differs from its copy")
+            raise self._damage_of(key, "does not match its checksummed copy")
         return stored
 
     def _put(self, key: bytes, value: bytes) -> None:

@@ -1,10 +1,10 @@
-"""Classifies LMDB's errors, and reports a full disk as such.
+"""Classifies LMDB errors and identifies those that are caused by a full disk.
 
-- If the disk refused a write, the member stops, and reports the file and the reason.
-- If the file is damaged, it is no longer trusted, and is rebuilt from a checkpoint and the log.
-- After any other error, the file is intact, and a process can continue by reopening it.
+- If a disk write failed, the member stops and reports the file name and the cause.
+- If the store file is damaged, it is marked as untrusted and rebuilt from a checkpoint and the log.
+- Any other error leaves the file intact, so a process can recover by reopening it.
 
-This module never ends a process; the caller decides how to react.
+This module never terminates the process. The caller decides how to handle each error.
 """
 
 from __future__ import annotations
@@ -32,16 +32,19 @@ _HARMLESS: Final = (
     lmdb.PanicError,
 )
 
-#: LMDB's MDB_CORRUPTED.
+#: The value of LMDB's MDB_CORRUPTED error code.
 _CORRUPTED: Final = -30796
-#: The operating system errors that concern this process rather than its disk.
+#: Operating system errors that indicate a problem with this process rather than with the disk.
 _OF_THE_PROCESS: Final = frozenset(
     {errno.ENOMEM, errno.EMFILE, errno.ENFILE, errno.EAGAIN, errno.EINVAL}
 )
 
 
 def damage(reason: str) -> lmdb.Error:
-    """Return the error for damage that LMDB does not detect. Raising it makes the member rebuild its store."""
+    """Return an exception for damage that LMDB itself does not detect.
+
+    Raising the exception causes the member to rebuild its store.
+    """
     error = lmdb.CorruptedError(reason)
     error.code = _CORRUPTED  # type: ignore[misc]  # LMDB sets it where it raises one
     return error
@@ -53,7 +56,7 @@ def is_damage(error: lmdb.Error) -> bool:
 
 
 def disk_failure(error: lmdb.Error, file: Path) -> DiskFailed | None:
-    """Return why the disk refused a write to ``file``, or None if the error has another cause."""
+    """Return a `DiskFailed` exception if the error was a failed disk write to ``file``, and None otherwise."""
     if error.code <= 0 or error.code in _OF_THE_PROCESS:
         return None
     number = (_refusal(file) if error.code == errno.EIO else 0) or error.code
@@ -61,9 +64,9 @@ def disk_failure(error: lmdb.Error, file: Path) -> DiskFailed | None:
 
 
 def _refusal(file: Path) -> int:
-    """Try to append to ``file``, and return the error number, or 0 on success.
+    """Attempt a test write at the end of ``file``. Return the errno, or 0 on success.
 
-    LMDB reports a short write as EIO. Another write reveals the operating system's actual error.
+    LMDB reports any short write as EIO, so another write is needed to get the real error from the operating system.
     """
     try:
         descriptor = os.open(file, os.O_WRONLY | os.O_CLOEXEC)
@@ -71,7 +74,7 @@ def _refusal(file: Path) -> int:
         return error.errno or 0
     try:
         size = os.fstat(descriptor).st_size
-        # LMDB ignores any data after its last page.
+        # This write is harmless, because LMDB ignores any data after its last page.
         os.pwrite(descriptor, bytes(os.sysconf("SC_PAGE_SIZE")), size)
         os.ftruncate(descriptor, size)
     except OSError as error:

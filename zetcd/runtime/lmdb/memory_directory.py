@@ -1,10 +1,10 @@
-"""Gives a member a private directory on a tmpfs, saves its store when it stops, and removes orphans.
+"""Manages a member's private tmpfs directory, saves its store at shutdown, and removes orphaned stores.
 
-    <tmpfs>/zetcd-store-<random>/     locked (flock) by the supervisor and everything it forked
-        owner                         a link to the directory ``db`` on the disk
+    <tmpfs>/zetcd-store-<random>/     locked (flock) by the supervisor and all of its child processes
+        owner                         a symlink to the ``db`` directory on disk
         db/, tie                      see `zetcd.runtime.lmdb.places`
 
-The supervisor calls this before its first actor starts, and after its last one has ended.
+The supervisor uses this module before starting its first actor and after its last actor has exited.
 """
 
 from __future__ import annotations
@@ -34,13 +34,13 @@ _SHARED_MEMORY: Final = Path("/dev/shm")  # noqa: S108 - directories there are p
 
 @contextmanager
 def with_memory_directory(config: Config) -> Iterator[Config]:
-    """Yield the configuration for the actors; call it with the data directory locked.
+    """Set up the memory directory and yield the actors' configuration. The data directory must be locked.
 
-    A store that `save_store` has not saved stays in memory for the next start.
+    Unless it is saved with `save_store`, the store remains in memory for the next startup.
 
     Raises:
-        ConfigError: the setting names a directory that cannot be used.
-        OSError: a store had to leave a tmpfs that is no longer used, and the disk failed.
+        ConfigError: the configured store location is not a usable directory.
+        OSError: a disk error occurred while moving the store off a tmpfs that is no longer in use.
     """
     base, disk = _base_of(config), Path(config.disk_store_dir())
     with ExitStack() as locks:
@@ -63,9 +63,9 @@ def with_memory_directory(config: Config) -> Iterator[Config]:
 
 
 def _take_over(config: Config, base: Path | None, locks: ExitStack) -> Path | None:
-    """Lock and return the memory directory that a killed member left in ``base``.
+    """Lock and return the memory directory left in ``base`` after the member was killed.
 
-    A store that was left on another tmpfs is saved to disk instead.
+    If the store was left on a different tmpfs, it is saved to disk instead of being reused.
     """
     left = Places.left_by_kill(Path(config.disk_store_dir()), Path(config.wal_dir))
     if left is None:
@@ -73,8 +73,8 @@ def _take_over(config: Config, base: Path | None, locks: ExitStack) -> Path | No
     with suppress(FileNotFoundError):
         locks.enter_context(_locked(left.memory_dir, fcntl.LOCK_EX))
     if not left.is_in_memory():
-        # A member in another container has just removed the store as an orphan, because it cannot see this data
-        # directory.
+        # A member in another container has just removed the store. It could not see this data directory, so it
+        # considered the store orphaned.
         return None
     if left.memory_dir.parent == base:
         return left.memory_dir
@@ -84,7 +84,7 @@ def _take_over(config: Config, base: Path | None, locks: ExitStack) -> Path | No
 
 
 def save_store(config: Config) -> None:
-    """Move a member's store to disk after its actors have exited, unless the disk refuses the write."""
+    """Move a member's store to disk after its actors have exited. If this fails, leave the store in memory."""
     places, log = Places.of(config), structlog.get_logger()
     if places is None or not places.is_in_memory():
         return
@@ -106,7 +106,7 @@ def save_store(config: Config) -> None:
 
 
 def default_bases() -> list[Path]:
-    """Return systemd's runtime directory and /dev/shm in this order, omitting any that is unusable."""
+    """Return systemd's runtime directory and /dev/shm, in that order, omitting either one if it is unusable."""
     given = os.environ.get("RUNTIME_DIRECTORY", "").split(":")[0]
     candidates = (Path(given), _SHARED_MEMORY)
     return [each for each in candidates if each.is_absolute() and _is_usable(each)]
@@ -124,11 +124,11 @@ def memory_directories(bases: Sequence[Path]) -> Iterator[tuple[Path, Path]]:
 
 
 def remove_orphans(bases: Sequence[Path] | None = None, *, abandoned: Path | None = None) -> None:
-    """Remove the memory directories that no process holds and no data directory refers to.
+    """Remove memory directories that are neither locked by a process nor referenced by a data directory.
 
     Args:
-        bases: Where to look; the default is `default_bases`.
-        abandoned: Also remove the memory directories of the members below this directory.
+        bases: The directories to search. Defaults to `default_bases`.
+        abandoned: Also remove the memory directories of any members whose data is under this path.
     """
     for directory, disk in memory_directories(default_bases() if bases is None else bases):
         with suppress(OSError), _locked(directory, fcntl.LOCK_EX | fcntl.LOCK_NB):
@@ -138,13 +138,13 @@ def remove_orphans(bases: Sequence[Path] | None = None, *, abandoned: Path | Non
 
 
 def _base_of(config: Config) -> Path | None:
-    """Return the tmpfs to use, or None if there is none or the data directory is already on one."""
+    """Return the tmpfs to use, or None if none is available or the data directory itself is on a tmpfs."""
     location = config.apply.store_location
     if location in ("auto", "disk"):
         return None if is_tmpfs(Path(config.data_dir)) else next(iter(default_bases()), None)
     if not _is_usable(Path(location)):
-        why = f"is not a directory on a tmpfs that user {os.geteuid()} may write to"
-        mend = 'mount a tmpfs there, or write "auto" or "disk"'
+        why = f"is not a tmpfs directory that is writable by user {os.geteuid()}"
+        mend = 'mount a tmpfs at that path, or use "auto" or "disk"'
         raise ConfigError(problems=[Problem("apply.store-location", repr(location), why, mend)])
     return Path(location)
 

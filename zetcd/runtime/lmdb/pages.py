@@ -1,9 +1,9 @@
-"""Parses an LMDB file's pages, to count the free ones and to find a transaction's meta page.
+"""Parses an LMDB file directly to count its free pages and to find a transaction's meta page.
 
-LMDB keeps its free list in a separate B+tree. Each key is the id of the transaction that freed the pages, and each
-value is a count followed by the page numbers. This module reads that tree from the file, while a read transaction keeps
-its pages from being reused. The layout of LMDB 0.9 on a little-endian 64-bit machine is as follows, with sizes in
-bytes:
+LMDB stores its free list in a separate B+tree. Each key is the id of the transaction that freed the pages, and each
+value is a count followed by the page numbers. This module reads the tree directly from the file while an open read
+transaction prevents its pages from being reused. On a little-endian 64-bit machine, LMDB 0.9 uses the following layout
+(sizes are in bytes):
 
     page header (16)         page number 8 · pad 2 · flags 2 · lower 2 · upper 2
     node                     data size low 2, high 2 · flags 2 · key size 2 · key · data
@@ -29,18 +29,19 @@ _MAGIC: Final = 0xBEEFC0DE
 _NO_PAGE: Final = 2**64 - 1
 _BRANCH_PAGE: Final = 0x01
 _LEAF_PAGE: Final = 0x02
-#: The flag of a node whose data is the number of an overflow page.
+#: The node flag indicating that the node's data is an overflow page number.
 _BIG_DATA: Final = 0x01
 _FREE_ROOT_OFFSET: Final = _PAGE_HEADER_BYTES + 24 + 40
 _TRANSACTION_OFFSET: Final = _PAGE_HEADER_BYTES + 24 + 48 + 48 + 8
-#: A depth limit that even a tree of 2**64 pages would not reach.
+#: The maximum tree depth. Even a tree with 2**64 pages would not be this deep.
 _DEPTH_MAX: Final = 32
 
 
 def find_meta(descriptor: int, transaction_id: int, page_bytes: int) -> bytes | None:
     """Return the meta page of a read transaction, or None if the page has been overwritten.
 
-    A meta page is overwritten after two further commits. The caller can then retry with a new transaction.
+    A transaction's meta page is overwritten after two more commits. If that happens, the caller can retry with a new
+    transaction.
     """
     for page_number in (0, 1):
         meta = _read(descriptor, page_bytes, page_number * page_bytes)
@@ -53,7 +54,7 @@ def find_meta(descriptor: int, transaction_id: int, page_bytes: int) -> bytes | 
 
 
 def last_page(meta: bytes) -> int:
-    """Return the number of the last page of the state that ``meta`` describes."""
+    """Return the last page number recorded in ``meta``."""
     (number,) = _WORD.unpack_from(meta, _TRANSACTION_OFFSET - _WORD.size)
     return int(number)
 
@@ -64,12 +65,12 @@ def meta_pages(meta: bytes) -> bytes:
 
 
 def free_pages(descriptor: int, transaction_id: int, page_bytes: int) -> int:
-    """Return how many pages of the file are free in the state that a read transaction sees.
+    """Return the number of free pages in the file, as seen by a read transaction.
 
     Args:
-        descriptor: The file's descriptor.
+        descriptor: The file descriptor.
         transaction_id: The id of an open read transaction, which selects the meta page.
-        page_bytes: Size of a page.
+        page_bytes: The page size in bytes.
 
     Raises:
         lmdb.CorruptedError: the file is damaged.
@@ -81,7 +82,7 @@ def free_pages(descriptor: int, transaction_id: int, page_bytes: int) -> int:
     try:
         return _count(descriptor, root, page_bytes, _DEPTH_MAX)
     except struct.error:
-        raise damage("the tree of free pages has a node outside its page") from None
+        raise damage("a node in the free page tree extends beyond its page") from None
 
 
 def _read(descriptor: int, size: int, offset: int) -> bytes:
@@ -96,7 +97,7 @@ def _count(descriptor: int, page_number: int, page_bytes: int, depth: int) -> in
     if page_number == _NO_PAGE:
         return 0
     if not depth:
-        raise damage("the tree of free pages has a cycle")
+        raise damage("the free page tree contains a cycle")
     page = _read(descriptor, page_bytes, page_number * page_bytes)
     flags, lower = struct.unpack_from("<HH", page, 10)
     if not flags & (_BRANCH_PAGE | _LEAF_PAGE):
@@ -107,7 +108,7 @@ def _count(descriptor: int, page_number: int, page_bytes: int, depth: int) -> in
         low, high, node_flags, key_bytes = _NODE_HEADER.unpack_from(page, offset)
         data = offset + _NODE_HEADER.size + key_bytes
         if flags & _BRANCH_PAGE:
-            # In a branch the flags are the highest bits of the child's page number.
+            # In a branch node, the flags field contains the high bits of the child's page number.
             child = low | high << 16 | node_flags << 32
             total += _count(descriptor, child, page_bytes, depth - 1)
             continue
@@ -116,6 +117,6 @@ def _count(descriptor: int, page_number: int, page_bytes: int, depth: int) -> in
             big = _read(descriptor, 8, word * page_bytes + _PAGE_HEADER_BYTES)
             (word,) = _WORD.unpack(big)
         if (word + 1) * _WORD.size > low | high << 16:
-            raise damage(f"a list of {word} free pages is longer than its node")
+            raise damage(f"a list of {word} free pages does not fit in its node")
         total += word
     return total

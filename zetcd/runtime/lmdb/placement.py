@@ -1,7 +1,7 @@
-"""Chooses where a store and its copies are kept, and replaces the store with a finished copy.
+"""Determines where a store and its copies are located, and replaces the store with a completed copy.
 
-`Placement` uses a single directory, for offline tools and members without a tmpfs. `MemoryPlacement` prefers memory,
-and does not access the disk while the store and its copy fit the budget.
+`Placement` uses a single directory, and is intended for offline tools and for members without a tmpfs.
+`MemoryPlacement` prefers memory, and avoids disk access as long as the store and its copy fit within the memory budget.
 """
 
 from __future__ import annotations
@@ -25,11 +25,12 @@ from zetcd.runtime.lmdb.places import TABLES_NAME, Places, remove, reserve_lock
 from zetcd.runtime.lmdb.saved_file import CHECKSUM_NAME
 from zetcd.runtime.processes.memory import Memory
 
-#: The infix in the directory name of a copy.
+#: The part of a directory name that marks it as a copy of the store.
 _COPY_INFIX: Final = ".defragmented-"
-#: The infix in the directory name of a replaced store.
+#: The part of a directory name that marks it as a replaced store.
 _OLD_INFIX: Final = ".replaced-"
-#: A marker file in the memory directory. It makes the next apply process use the disk after a failed tmpfs write.
+#: A marker file that is created in the memory directory after a tmpfs write fails. It causes the next apply process to
+#: put the store on disk.
 _REFUSED_NAME: Final = "refused"
 #: The approximate size of an empty store and its lock file.
 _STORE_BYTES_MIN: Final = 256 * 1024
@@ -38,7 +39,7 @@ _CONTAINER_DEFAULT_BYTES: Final = 64 * 1024 * 1024
 
 
 def replaced_stores(directory: Path) -> list[Path]:
-    """Return the obsolete directories that defragmentations have left beside ``directory``."""
+    """Return the obsolete store directories that defragmentation has left next to ``directory``."""
     return _beside(directory, _OLD_INFIX)
 
 
@@ -47,24 +48,24 @@ def _beside(directory: Path, infix: str) -> list[Path]:
 
 
 class Placement:
-    """A store that stays in one directory."""
+    """A placement policy that always keeps the store in the same directory."""
 
     def __init__(self, disk: Path) -> None:
         self._disk = disk
         self._copies_count = 0
 
     def remove_leftovers(self) -> None:
-        """Remove the copies that a crash has left."""
+        """Remove any copies of the store that were left behind by a crash."""
         for left in (*_beside(self._disk, _COPY_INFIX), *replaced_stores(self._disk)):
             shutil.rmtree(left)
 
     def copy_directory(self, copy_bytes: int) -> Path:
-        """Return a new name for the directory of a copy."""
+        """Return an unused directory path for a new copy of the store."""
         self._copies_count += 1
         return self._named(_COPY_INFIX)
 
     def exchange(self, copy: Path) -> Path | None:
-        """Replace the store with a copy, and return the old directory on disk that must still be removed.
+        """Replace the store with a copy, and return the old on-disk directory for the caller to remove.
 
         Raises:
             OSError: the replacement failed, and the store is unchanged.
@@ -79,17 +80,17 @@ class Placement:
         return old
 
     def prepare_opening(self) -> None:
-        """Prepare the store for opening. This process must not have it open."""
+        """Prepare the store to be opened. It must not already be open in this process."""
 
     def _named(self, infix: str) -> Path:
         return self._disk.with_name(f"{self._disk.name}{infix}{os.getpid()}-{self._copies_count}")
 
 
 class MemoryPlacement(Placement):
-    """A store that is in memory while it fits."""
+    """A placement policy that keeps the store in memory as long as it fits."""
 
     def __init__(self, config: Config, places: Places, memory: Memory | None = None) -> None:
-        """``memory`` provides this process's memory limits. The store is not accessed yet."""
+        """Create the policy without accessing the store. ``memory`` provides this process's memory limits."""
         super().__init__(places.disk)
         self.places = places
         self._location = config.apply.store_location
@@ -98,7 +99,7 @@ class MemoryPlacement(Placement):
         self._copy = places.memory_dir / "db.copy"
 
     def held_bytes(self) -> int:
-        """Return the memory that the store and its copy take."""
+        """Return the amount of memory used by the store and its copy."""
         own = _file_bytes(self.places.memory) if self.places.is_in_memory() else 0
         return own + _file_bytes(self._copy)
 
@@ -117,7 +118,7 @@ class MemoryPlacement(Placement):
     def _may_use(self, tmpfs: os.statvfs_result) -> bool:
         """Return whether the store may be kept in memory.
 
-        In a container, this requires a memory limit or a volume for the store.
+        In a container, this is allowed only if there is a memory limit or a dedicated volume for the store.
         """
         if self._location != "auto":
             return self._location != "disk"
@@ -125,19 +126,19 @@ class MemoryPlacement(Placement):
         return not is_default or self._memory.is_limited()
 
     def admits_copy(self, copy_bytes: int) -> bool:
-        """Return whether a copy would be made in memory."""
+        """Return whether a copy of the given size would be created in memory."""
         held = self.held_bytes()
         return self.budget(held).admits_copy(max(copy_bytes, _STORE_BYTES_MIN), held)
 
     def settle(self, rebuilt_bytes: Callable[[], int]) -> None:
-        """Move the store into memory if it fits, or else to disk, before the apply actor opens it.
+        """Before the apply actor opens the store, move it into memory if it fits, and to disk otherwise.
 
         Args:
-            rebuilt_bytes: Returns the size of the store if it must be rebuilt.
+            rebuilt_bytes: A function that returns the size that the store would have after being rebuilt.
 
         Raises:
             lmdb.CorruptedError: the saved file is damaged.
-            OSError: the disk failed.
+            OSError: a disk operation failed.
         """
         places = self.places
         make_private_directory(places.memory_dir, "apply.store-location")
@@ -177,11 +178,12 @@ class MemoryPlacement(Placement):
             self.places.clear_memory()
 
     def move_to_disk(self) -> None:
-        """Move the closed store to the disk in one step."""
+        """Move the store to disk in a single step. The store must be closed."""
         if not self.places.is_tied():
-            raise DiskFailed(f"{self._disk} was removed or replaced while the member ran")
+            raise DiskFailed(f"{self._disk} was removed or replaced while the member was running")
         self.places.save()
-        # Link before any further disk operation can stall, or the supervisor would conclude that the store was removed.
+        # Create the link before any other disk operation. Otherwise, a disk stall would make the supervisor assume that
+        # the store had been removed.
         self.places.link_to_disk()
         (self._disk / CHECKSUM_NAME).unlink(missing_ok=True)
         if not lmdb_trust.is_distrusted(self._disk):
@@ -200,11 +202,11 @@ class MemoryPlacement(Placement):
             places.put_in_memory(copy)
             return self._set_file_aside() if leaves_disk else None
         if places.is_in_memory():
-            # The disk may be slow, so readers keep using the store in memory until this has finished.
+            # The disk may be slow, so let readers continue to use the in-memory store until the swap is complete.
             old = super().exchange(copy)
             places.clear_memory()
             return old
-        # No reader may pair the old lock file with the new file.
+        # Readers must never use the old lock file with the new data file.
         with places.replacing():
             return super().exchange(copy)
 
@@ -224,7 +226,7 @@ class MemoryPlacement(Placement):
 
 
 def placement_of(config: Config) -> Placement:
-    """Return the placement of a running member's store."""
+    """Return the placement policy for a running member's store."""
     places = Places.of(config)
     return (
         Placement(Path(config.store_dir())) if places is None else MemoryPlacement(config, places)
@@ -232,7 +234,10 @@ def placement_of(config: Config) -> Placement:
 
 
 def note_refusal(config: Config) -> bool:
-    """Make the next apply process use the disk. Return False if that cannot help, or was already tried."""
+    """Make the next apply process put the store on disk.
+
+    Return False if this would not help or has already been tried.
+    """
     places = Places.of(config)
     if places is None or not places.is_in_memory():
         return False

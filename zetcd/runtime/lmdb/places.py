@@ -1,18 +1,20 @@
 """Tracks whether a member's store is in memory or on disk, and moves it between the two.
 
                     <memory directory>/db                       <data-dir>/db
-    in memory       data.mdb, lock.mdb, marker                  a marker that names the memory directory
-    on disk         lock.mdb, and a link to data.mdb            data.mdb, marker
+    in memory       data.mdb, lock.mdb, marker                  marker pointing to the memory directory
+    on disk         lock.mdb, symlink to data.mdb               data.mdb, marker
     stopped         nothing                                     data.mdb, its checksum, marker
 
-Running processes always open ``<memory directory>/db``. They therefore need not know where the file is, and never write
-to a lock file on the disk.
+Running processes always open ``<memory directory>/db``, so they do not need to know where the data file is and never
+write to an on-disk lock file.
 
 Invariants
-    - The marker on the disk records which location is authoritative. Each move ends by replacing it.
-    - A store in memory is used only with the same ``db`` that it was tied to. Wiping, restoring or copying the data
-      directory changes that directory's identity, and an earlier release replaces the marker.
-    - One file never has two lock files: the link and its lock file are replaced only together with the file.
+    - The on-disk marker records which location is authoritative. Replacing the marker is the final step of every move.
+    - An in-memory store is used only with the ``db`` directory that it was tied to. Wiping, restoring or copying the
+      data directory changes the identity of ``db`` and breaks the tie. The tie is also broken if an older release
+      overwrites the marker.
+    - A data file never has two lock files, because the symlink and its lock file are never replaced without also
+      replacing the data file.
 """
 
 from __future__ import annotations
@@ -37,23 +39,24 @@ from zetcd.runtime.lmdb.saved_file import CHECKSUM_NAME, DRAFT_NAME, load_file, 
 TABLES_NAME: Final = "data.mdb"
 _LOCK_NAME: Final = "lock.mdb"
 _TIE_NAME: Final = "tie"
-#: The space to preallocate for the lock file. LMDB maps that file, so a full tmpfs could otherwise crash a reader.
+#: The space to preallocate for the lock file. LMDB memory-maps the lock file, so without preallocation, a full tmpfs
+#: could crash a reader.
 _LOCK_BYTES: Final = 36 * 1024
 
 
 class _Tie(msgspec.Struct, frozen=True):
-    """The identity of the data directory at the time when the store moved into memory."""
+    """The identity that the data directory had when the store was moved into memory."""
 
     identity: str
-    #: The mount's identity. It is recorded because a remounted disk may have been rolled back.
+    #: The mount id. It is recorded because a disk may have been rolled back while it was unmounted.
     mount: str
-    #: The history's fork index. It reveals whether an earlier release, which does not see the store in memory, has
-    #: forced a new cluster.
+    #: The fork index of the cluster history. It is used to detect whether a new cluster was forced by an older release
+    #: that is unaware of the in-memory store.
     fork_index: int
 
 
 class Places(NamedTuple):
-    """The directories of a member that has a memory directory."""
+    """The memory, disk and log directories of a member that uses a tmpfs."""
 
     memory_dir: Path
     disk: Path
@@ -68,7 +71,7 @@ class Places(NamedTuple):
 
     @classmethod
     def left_by_kill(cls, disk: Path, wal_dir: Path) -> Places | None:
-        """Return the directories of a killed member, if its store is still in memory and belongs to its log."""
+        """Return a killed member's directories if its store is still in memory and matches its log."""
         with suppress(OSError):
             if (memory_dir := lmdb_trust.memory_dir_of(disk)) is not None:
                 found = cls(memory_dir, disk, wal_dir)
@@ -78,7 +81,7 @@ class Places(NamedTuple):
 
     @property
     def memory(self) -> Path:
-        """The directory that running processes open."""
+        """The store directory on the tmpfs. Running processes always open the store through this path."""
         return self.memory_dir / "db"
 
     def is_in_memory(self) -> bool:
@@ -87,10 +90,10 @@ class Places(NamedTuple):
         return not is_link and self.memory.is_dir()
 
     def home(self) -> Path:
-        """Return the directory with the store's file and marker."""
+        """Return the directory that contains the store's data file and marker."""
         return self.memory if self.is_in_memory() else self.disk
 
-    # --- the tie ------------------------------------------------------------------------------------
+    # --- tying the memory directory to the disk directory -------------------------------------------
 
     def is_tied(self) -> bool:
         """Return whether the disk directory is still the one that this memory directory was tied to."""
@@ -100,7 +103,7 @@ class Places(NamedTuple):
         return tie is not None and tie.identity == lmdb_trust.identity(self.disk)
 
     def tie(self) -> None:
-        """Durably record that the store in memory is the authoritative one."""
+        """Durably record that the in-memory store is authoritative."""
         lmdb_trust.make_sentinel(self.disk)
         (self.memory_dir / _TIE_NAME).write_bytes(msgspec.json.encode(self._current_tie()))
         lmdb_trust.mark_in_memory(self.disk, self.memory_dir)
@@ -118,13 +121,13 @@ class Places(NamedTuple):
         except (OSError, msgspec.DecodeError):
             return None
 
-    # --- moves, while nobody writes the store -------------------------------------------------------
+    # --- moving the store (only while it has no writer) ---------------------------------------------
 
     def load(self, *, is_usable: bool) -> None:
         """Move the store into memory. If the store must be rebuilt, move only its marker.
 
         Raises:
-            lmdb.CorruptedError: its file was damaged on the disk, and stays there.
+            lmdb.CorruptedError: the on-disk store file is damaged. It is left in place.
             OSError: the disk failed, or the tmpfs is full.
         """
         draft = self._draft()
@@ -144,7 +147,7 @@ class Places(NamedTuple):
         """Durably move the store to disk. An untrusted store remains untrusted.
 
         Raises:
-            OSError: the disk failed; the store is still in memory.
+            OSError: a disk error occurred. The store remains in memory.
         """
         if (self.memory / TABLES_NAME).exists():
             save_file(self.memory / TABLES_NAME, self.disk / TABLES_NAME)
@@ -164,22 +167,25 @@ class Places(NamedTuple):
             (draft / TABLES_NAME).symlink_to(self.disk / TABLES_NAME)
             draft.rename(self.memory)
         except OSError:
-            # The tmpfs has no room even for the lock file, so link the whole directory.
+            # There is not even enough space on the tmpfs for the lock file, so link to the entire directory instead.
             self.memory.symlink_to(self.disk)
 
     def put_in_memory(self, directory: Path) -> None:
-        """Rename a directory on the tmpfs, so that it becomes the active store directory."""
+        """Make a directory on the tmpfs the active store directory by renaming it."""
         with self.replacing():
             directory.rename(self.memory)
 
     def clear_memory(self) -> None:
-        """Remove the store in memory, or the link to the disk. Files that readers have open remain usable."""
+        """Remove the in-memory store or the link to the on-disk store. Readers can still use their open files."""
         with self.replacing():
             pass
 
     @contextmanager
     def replacing(self) -> Iterator[None]:
-        """Move the active directory aside. Remove it if the block succeeds, and restore it otherwise."""
+        """Move the active store directory aside for the duration of a ``with`` block.
+
+        The directory is removed if the block succeeds, and is restored otherwise.
+        """
         old = self.memory_dir / "db.old"
         remove(old)
         with suppress(FileNotFoundError):
@@ -207,7 +213,8 @@ class Places(NamedTuple):
 def _is_log_restored(wal_dir: Path) -> bool:
     """Return whether a tool such as ``rsync -a`` has restored an older log without touching ``db``.
 
-    The member's own writes leave mtime and ctime equal, whereas a restore tool can set only the mtime.
+    When the member writes a file, its mtime and ctime are equal. A restore tool can reset only the mtime, so the two
+    differ.
     """
     try:
         found = (wal_dir / SYNCED_NAME).stat()
@@ -217,20 +224,23 @@ def _is_log_restored(wal_dir: Path) -> bool:
 
 
 def home_of(config: Config) -> Path:
-    """Return the directory with the file and the marker of a running member's store."""
+    """Return the directory that contains a running member's store file and marker."""
     places = Places.of(config)
     return Path(config.disk_store_dir()) if places is None else places.home()
 
 
 def remove(path: Path) -> None:
-    """Remove a directory or a link to one, if it is there."""
+    """Remove a directory or a symlink to one, if it exists."""
     if path.is_symlink():
         path.unlink()
     shutil.rmtree(path, ignore_errors=True)
 
 
 def reserve_lock(directory: Path) -> None:
-    """Allocate LMDB's lock file. The store must be closed, or this process would lose its locks."""
+    """Preallocate LMDB's lock file.
+
+    The store must be closed first, because this operation would drop the process's file locks.
+    """
     descriptor = os.open(directory / _LOCK_NAME, os.O_RDWR | os.O_CREAT | os.O_CLOEXEC, 0o600)
     try:
         os.posix_fallocate(descriptor, 0, _LOCK_BYTES)

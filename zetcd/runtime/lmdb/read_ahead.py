@@ -1,7 +1,8 @@
-"""Lets the kernel read ahead in the store's file while a transaction scans, and only then.
+"""Enables kernel read-ahead on the store file only while a transaction is performing a scan.
 
-With read-ahead, a get from an uncached store reads hundreds of pages for each one that it needs. Without it, a scan
-waits for the disk at every page. LMDB has only one setting for the whole map, so this module switches it with madvise.
+With read-ahead enabled, a single-key lookup in an uncached store reads hundreds of pages for every page that it needs.
+With read-ahead disabled, a scan blocks on the disk for every page. LMDB has just one setting for the entire map, so
+this module toggles read-ahead with madvise.
 """
 
 from __future__ import annotations
@@ -15,7 +16,7 @@ from itertools import chain
 from pathlib import Path
 from typing import Final
 
-#: A transaction counts as a scan once its reads reach either of these limits.
+#: A transaction is treated as a scan once it has read this many rows or bytes.
 _SCAN_ROWS_MIN: Final = 32
 _SCAN_BYTES_MIN: Final = 64 * 1024
 
@@ -24,10 +25,10 @@ _madvise.argtypes = (ctypes.c_void_p, ctypes.c_size_t, ctypes.c_int)
 
 
 class ReadAhead:
-    """Controls read-ahead for this process's map of one file. It is initially off."""
+    """Controls read-ahead for this process's memory map of a file. Read-ahead is initially disabled."""
 
     def __init__(self, descriptor: int) -> None:
-        """Find the map of the file that ``descriptor`` refers to. Without a map, this object does nothing."""
+        """Find the memory map for ``descriptor``. If the file is not mapped, this object has no effect."""
         self.is_on = False
         self._rows_count = self._bytes = 0
         self._maps: list[tuple[int, int]] = []
@@ -39,7 +40,7 @@ class ReadAhead:
                     self._maps.append((start, end - start))
 
     def reset(self) -> None:
-        """Turn read-ahead off, because another transaction begins."""
+        """Disable read-ahead at the start of a new transaction."""
         self._rows_count = self._bytes = 0
         if self.is_on:
             self._turn(is_on=False)
@@ -50,7 +51,7 @@ class ReadAhead:
             self._turn(is_on=True)
 
     def note(self, rows_count: int, size: int = 0) -> None:
-        """Count the rows and bytes that were read, and turn read-ahead on once they amount to a scan."""
+        """Count the rows and bytes read, and enable read-ahead once either reaches the scan threshold."""
         self._rows_count += rows_count
         self._bytes += size
         if self._rows_count >= _SCAN_ROWS_MIN or self._bytes >= _SCAN_BYTES_MIN:

@@ -1,7 +1,7 @@
-"""Copies a store's file between memory and disk, with a checksum that protects it while it is on disk.
+"""Copies a store file between memory and disk, using a checksum to detect damage to the on-disk copy.
 
-Offline tools and earlier releases may write to the saved file without updating the checksum. Their transactions change
-both LMDB's first pages and the file's timestamp, so the checksum is ignored if both have changed.
+Offline tools and older releases may modify the saved file without updating the checksum. Any such transaction changes
+both the first LMDB pages and the file's modification time, so the checksum is ignored if both have changed.
 """
 
 from __future__ import annotations
@@ -23,14 +23,15 @@ from zetcd.runtime.lmdb.failures import damage
 CHECKSUM_NAME: Final = "checksum"
 DRAFT_NAME: Final = "data.mdb.saving"
 _CHUNK_BYTES: Final = 256 * 1024
-#: Unsynced pages count against a memory limit, so a copy syncs after this many bytes.
+#: The number of bytes to copy between syncs. Regular syncs are needed because dirty pages count against the memory
+#: limit.
 _UNSYNCED_BYTES_MAX: Final = 64 * 1024 * 1024
-#: The delays between retries of a read that failed with EIO. The file counts as damaged only if all retries fail.
+#: The delays between retries when a read fails with EIO. The file is considered damaged only if every retry fails.
 _RETRY_SECONDS: Final = (0.5, 1.0, 3.0)
 
 
 class _Checksum(msgspec.Struct, frozen=True):
-    """The content of the checksum's file, as JSON."""
+    """The JSON contents of the checksum file."""
 
     crc32c: int
     head_crc32c: int
@@ -41,7 +42,7 @@ def save_file(source: Path, target: Path) -> None:
     """Durably copy a store to disk, together with its checksum. The store must have no writer.
 
     Raises:
-        OSError: the disk failed; ``target`` is either unchanged or complete.
+        OSError: a disk error occurred. ``target`` is either unchanged or fully written.
     """
     draft = target.with_name(DRAFT_NAME)
     try:
@@ -59,7 +60,7 @@ def load_file(source: Path, target: Path) -> None:
     """Copy a store into memory. The store must have no writer.
 
     Raises:
-        lmdb.CorruptedError: the file is not as it was saved, or has a bad sector.
+        lmdb.CorruptedError: the file does not match its saved checksum or has a bad sector.
         OSError: the disk failed, or the tmpfs is full.
     """
     found = _described(source, _copy(source, target))
@@ -67,11 +68,13 @@ def load_file(source: Path, target: Path) -> None:
         saved = msgspec.json.decode(source.with_name(CHECKSUM_NAME).read_bytes(), type=_Checksum)
         holds = saved.head_crc32c == found.head_crc32c or saved.modified_ns == found.modified_ns
         if holds and saved.crc32c != found.crc32c:
-            raise damage(f"{source} does not have the checksum that it was saved with")
+            raise damage(
+                f"{source} does not match the checksum that was recorded when it was saved"
+            )
 
 
 def _copy(source: Path, target: Path) -> int:
-    """Copy and sync a file; return its CRC-32C."""
+    """Copy and sync a file, and return its CRC-32C."""
     crc = size = 0
     with source.open("rb") as reader, _created(target) as writer:
         os.posix_fadvise(reader.fileno(), 0, 0, os.POSIX_FADV_SEQUENTIAL)

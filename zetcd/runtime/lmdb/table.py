@@ -1,7 +1,8 @@
 """Reads and writes the raw rows of one LMDB table within a transaction.
 
-LMDB does not detect a misplaced page, although such a page hides keys. However, a search from the root for one of that
-page's keys ends elsewhere. `LmdbReadTable.neighbours` and `first_items` use this to detect the damage.
+A misplaced page makes keys unreachable, and LMDB does not detect this. However, searching from the root for a key on
+such a page leads to a different position in the tree. `LmdbReadTable.neighbours` and `first_items` rely on this to
+detect the damage.
 """
 
 from __future__ import annotations
@@ -22,12 +23,12 @@ from zetcd.runtime.lmdb.read_ahead import ReadAhead
 #: A key and one of its values.
 Pair = tuple[bytes, bytes]
 
-#: This is cached, because enum lookups are slow.
+#: Cache these enum members because enum lookups are slow.
 _INDEX: Final = Table.INDEX
 _LEASE_KEYS: Final = Table.LEASE_KEYS
 _LEASE_BYTES: Final = len(pack_lease(0))
 _LAST: Final = b"\xff" * KEY_BYTES_MAX
-_MISPLACED: Final = "a page has keys that belong elsewhere"
+_MISPLACED: Final = "a page contains keys that belong elsewhere"
 
 
 class LmdbReadTable:
@@ -55,10 +56,10 @@ class LmdbReadTable:
         return value
 
     def neighbours(self, key: bytes) -> list[Pair]:
-        """Return the last row before ``key`` and the first row at or after it, where they exist.
+        """Return the last row before ``key`` and the first row at or after it, if they exist.
 
         Raises:
-            lmdb.CorruptedError: a search for one of the two rows does not end next to the other.
+            lmdb.CorruptedError: the two rows are not adjacent when they are looked up separately.
         """
         cursor = self._cursor
         after = cursor.item() if cursor.set_range(key) else None
@@ -70,7 +71,7 @@ class LmdbReadTable:
         return rows
 
     def _is_foreign(self, key: bytes, value: bytes) -> bool:
-        """Return whether a row clearly does not belong to this table, without using a checksum."""
+        """Return whether a row is obviously invalid for this table. This check does not use checksums."""
         if self._table is _LEASE_KEYS:
             return len(key) != _LEASE_BYTES
         return not key or (self._table is _INDEX and len(value) != ENTRY_BYTES)
@@ -80,8 +81,8 @@ class LmdbReadTable:
 
         An empty key means the start or end of the table. The cursor must be positioned on ``before``.
         """
-        # A cursor searches its current page first, which could hide a misplaced page. Each search therefore starts from
-        # the other key, or from the opposite end of the table.
+        # A cursor searches its current page first, so it could fail to notice that the page is misplaced. To avoid
+        # this, start each search from the other key or from the opposite end of the table.
         cursor = self._cursor
         if after:
             if not before:
@@ -108,7 +109,7 @@ class LmdbReadTable:
         self._read_ahead.note(len(keys))
         found = self._cursor.getmulti(keys)
         if len(found) != len(keys):
-            raise damage("an index entry has no record")
+            raise damage("an index entry refers to a missing record")
         return [value for _, value in found]
 
     def scan(self, start: bytes, stop: bytes | None) -> Iterator[tuple[bytes, bytes]]:
@@ -116,7 +117,7 @@ class LmdbReadTable:
         cursor = self.transaction.cursor(self.database)
         if not cursor.set_range(start):
             return iter(())
-        # For a plain table this is the same as iternext.
+        # In a table without duplicate keys, iternext_nodup is equivalent to iternext.
         items = self._read_ahead.during(cursor.iternext_nodup(True, True))
         return items if stop is None else _until(items, stop)
 
@@ -135,7 +136,7 @@ class LmdbReadTable:
             return values, cursor.key()
         if (cursor.prev_nodup() if has_next else cursor.last()) and cursor.key() < stop:
             return values, None
-        # The range ends within the rows that were read.
+        # The end of the range falls within the rows that were just read.
         cursor.set_range(start)
         keys = list(islice(cursor.iternext_nodup(True, False), keys_max))
         return values[: bisect_left(keys, stop)], None
@@ -143,7 +144,7 @@ class LmdbReadTable:
     def first_items(
         self, start: bytes, stop: bytes | None, keys_max: int
     ) -> list[tuple[bytes, bytes]]:
-        # The old cursor may be on a misplaced page that has this key, too.
+        # Use a new cursor, because the old one may be on a misplaced page that also contains this key.
         self._cursor = self.transaction.cursor(self.database)
         self.neighbours(start)
         if not self._cursor.set_range(start):
@@ -152,7 +153,8 @@ class LmdbReadTable:
         if sorted(items) != items:
             raise damage(_MISPLACED)
         count = len(items) if stop is None else bisect_left(items, (stop, b""))
-        # Check the last row too, because a misplaced last page with greater keys would still be in order.
+        # Also check the last row, because the rows would still appear sorted if the last page were misplaced and
+        # contained larger keys.
         last = min(count, len(items) - 1)
         if last > 0 and self._key_before(items[last][0], last) != items[0][0]:
             raise damage(_MISPLACED)
@@ -173,7 +175,8 @@ class LmdbReadTable:
         is_inside = stop is not None and cursor.set_range(stop)
         if not (cursor.prev_nodup() if is_inside else cursor.last()):
             return []
-        # A reverse scan yields each key's last value, so the first values are read in a forward pass.
+        # Read the values in a separate forward pass, because a reverse scan yields each key's last value instead of its
+        # first.
         keys = list(islice(cursor.iterprev_nodup(True, False), keys_max))
         items = self.first_items(max(keys[-1], start), stop, len(keys))
         items.reverse()
@@ -222,7 +225,7 @@ class LmdbReadTable:
 
 
 class LmdbWriteTable(LmdbReadTable):
-    """One table in the write transaction."""
+    """A table opened in a write transaction."""
 
     __slots__ = ()
 
@@ -230,10 +233,10 @@ class LmdbWriteTable(LmdbReadTable):
         self._cursor.put(key, value)
 
     def append(self, key: bytes, value: bytes) -> None:
-        # The arguments are dupdata, overwrite and append. Passing them by keyword would take a quarter of the call's
-        # time.
+        # The positional arguments are dupdata, overwrite and append. If they were passed by keyword, argument parsing
+        # would take a quarter of the call time.
         if not self._cursor.put(key, value, True, True, True):
-            raise damage("a table has a key beyond the one that is appended")
+            raise damage("a table already contains a key that sorts after the key being appended")
 
     def add(self, key: bytes, value: bytes) -> None:
         self._cursor.put(key, value)
@@ -248,7 +251,7 @@ class LmdbWriteTable(LmdbReadTable):
 
 
 def _until(items: Iterator[tuple[bytes, bytes]], stop: bytes) -> Iterator[tuple[bytes, bytes]]:
-    """Yield items whose key is before ``stop``."""
+    """Yield items until the key ``stop`` is reached or passed."""
     for item in items:
         if item[0] >= stop:
             return

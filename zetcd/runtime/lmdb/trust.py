@@ -1,9 +1,9 @@
-"""Decides whether the LMDB file on disk may be trusted after a restart.
+"""Determines whether the on-disk LMDB file can be trusted after a restart.
 
-LMDB runs without syncs, because it is only a cache of the log. The file is intact after a clean stop, and after a
-process crash, since the kernel still has every page. It may be damaged after an operating system crash, on a copy of
-the disk, or if the disk was unmounted before everything was written. A marker file records whether the file can be
-trusted:
+LMDB runs with syncing disabled because the store is only a cache of the log. The file is intact after a clean shutdown,
+and also after a process crash, because the kernel still has every page. It may be damaged if the operating system
+crashed, if it comes from a copy of the disk, or if the disk was unmounted before all data was written. A marker file
+records whether the LMDB file can be trusted:
 
     "clean"                The file was synced and closed, and is always trusted.
     a `witness` token      The file was left open. It is trusted in the same boot, directory and mount, provided
@@ -13,11 +13,12 @@ trusted:
     "memory <directory>"   The store is in memory, not in this directory (`zetcd.runtime.lmdb.places`).
     no marker              The file is not trusted.
 
-The marker is synced before any page may change, and only after a restored checkpoint is complete, so a crash never
-leaves an incorrect marker.
+A crash never leaves an incorrect marker, because the marker is synced before any page can be modified, and is not
+written until any checkpoint restore has finished.
 
-A copy that was made while the store was open has torn pages, but a marker that looks valid. Copying it back also
-overwrites an empty sentinel file. The witness includes the sentinel's change time, so the marker no longer matches.
+A copy taken while the store was open has torn pages even though its marker looks valid. To detect such a copy, the
+witness token includes the ctime of an empty sentinel file. Restoring the copy overwrites the sentinel, so the marker no
+longer matches.
 """
 
 from __future__ import annotations
@@ -39,12 +40,12 @@ _SENTINEL: Final = "sentinel"
 _CLEAN: Final = "clean"
 _RESTORE: Final = "restore"
 _MEMORY: Final = "memory"
-#: The temporary name of a marker that the apply actor writes.
+#: The temporary file name that the apply actor uses when writing the marker.
 _DRAFT: Final = f"{_MARKER}.new"
-#: The temporary name of a marker that any process writes when it detects damage.
+#: The temporary file name that a process uses when writing the marker after detecting damage.
 _DISTRUST_DRAFT: Final = f"{_MARKER}.distrust"
 _BOOT_ID_FILE: Final = "/proc/sys/kernel/random/boot_id"
-#: An id that differs for each start of a member. The actors inherit it from the supervisor.
+#: A random id that is generated each time the member starts. The actors inherit it from the supervisor.
 _START_ID: Final = f"start-{os.urandom(16).hex()}"
 #: An upper bound on the size of a marker.
 _MARKER_BYTES_MAX: Final = 16_384
@@ -56,19 +57,19 @@ _STATX_MNT_ID_UNIQUE: Final = 0x4000
 _STATX_BYTES: Final = 256
 _STATX_MASK: Final = slice(0, 4)
 _STATX_MNT_ID: Final = slice(144, 152)
-#: A buffer size that fits the result of `statfs`.
+#: A buffer size that is large enough for the result of `statfs`.
 _STATFS_BYTES: Final = 256
 #: The file system type that `statfs` reports for a tmpfs.
 _TMPFS_MAGIC: Final = 0x01021994
 
 
 def witness(directory: Path) -> str:
-    """Return a token for this process's view of ``directory``.
+    """Return a token that identifies this process's view of ``directory``.
 
-    Processes with the same token see every page that was written there since it was opened.
+    Processes that get the same token can see every page written to the store since it was opened.
 
-    The token differs for another boot, disk, directory or mount. If the directory is missing, the token is empty,
-    and so matches no marker.
+    The token changes after a reboot or if the disk, directory or mount changes. If the directory does not exist, the
+    token is empty and does not match any marker.
     """
     boot = _boot_id()
     try:
@@ -83,7 +84,10 @@ def witness(directory: Path) -> str:
 
 
 def _boot_id() -> str:
-    """Return the kernel's boot id. If a hardened systemd unit hides it, each start counts as a new boot."""
+    """Return the kernel's boot id.
+
+    If a hardened systemd unit hides the boot id, every member restart is treated as a reboot.
+    """
     try:
         return Path(_BOOT_ID_FILE).read_text(encoding="ascii").strip()
     except (FileNotFoundError, PermissionError):
@@ -91,7 +95,10 @@ def _boot_id() -> str:
 
 
 def identity(directory: Path) -> str:
-    """Return a string that changes when ``directory`` is replaced or overwritten, or "" if it has no sentinel."""
+    """Return a string that changes whenever ``directory`` is replaced or overwritten.
+
+    The string is empty if the directory has no sentinel file.
+    """
     try:
         found = (directory / _SENTINEL).stat()
     except FileNotFoundError:
@@ -100,18 +107,21 @@ def identity(directory: Path) -> str:
 
 
 def make_sentinel(directory: Path) -> None:
-    """Give a directory an `identity`, unless it has one."""
+    """Create the sentinel file that `identity` relies on, if it does not already exist."""
     if not (directory / _SENTINEL).exists():
         (directory / _SENTINEL).touch(0o600)
 
 
 def mark_in_memory(directory: Path, memory_dir: Path) -> None:
-    """Durably record that the store is in ``memory_dir``, so that no release trusts a file in ``directory``."""
+    """Durably record that the store is in ``memory_dir``.
+
+    This prevents any release from trusting a store file in ``directory``.
+    """
     _write(directory, f"{_MEMORY} {quote(str(memory_dir))}", _OS_FILES)
 
 
 def memory_dir_of(directory: Path) -> Path | None:
-    """Return the directory that `mark_in_memory` recorded, unless it now belongs to another user."""
+    """Return the directory recorded by `mark_in_memory`, unless it is now owned by another user."""
     kind, _, name = (_read(directory, _OS_FILES) or "").partition(" ")
     if kind != _MEMORY:
         return None
@@ -123,7 +133,7 @@ def memory_dir_of(directory: Path) -> Path | None:
 
 
 def add_sentinel(directory: Path) -> None:
-    """Add the sentinel file that reveals when the directory is overwritten. Call this after `open_directory`."""
+    """Add the sentinel file used to detect an overwritten directory. Call this after `open_directory`."""
     if not (directory / _SENTINEL).exists() and not is_distrusted(directory):
         (directory / _SENTINEL).touch(0o600)
         _write(directory, witness(directory), _OS_FILES)
@@ -138,56 +148,59 @@ def open_directory(
     """Prepare ``directory`` for LMDB and mark it as open.
 
     Args:
-        directory: Where the file is.
-        here: The current `witness`.
-        restore: Puts a checkpoint into the emptied directory, if there is one. It receives the least
-            index that it must have, or 0 if none is required.
-        files: The file system that holds the directory.
+        directory: The directory that contains the LMDB file.
+        here: The current `witness` token.
+        restore: A function that restores a checkpoint, if one exists, to the emptied directory. It is passed the
+            minimum checkpoint index, or 0 if there is no minimum.
+        files: The file system that contains the directory.
 
     Returns:
-        Whether the existing file is trusted; if not, it has been discarded, and the log must be
-        replayed from the restored checkpoint on, or from its beginning.
+        Whether the existing file is trusted. If not, the file has been discarded, and the log must be replayed from the
+        restored checkpoint, or from the beginning if there is none.
     """
     trusted = is_usable(directory, here, files)
     if not trusted:
         index = required_index(directory, files)
-        # Keep the marker, because it may require a checkpoint, and that requirement must survive a crash.
+        # Keep the marker, because it may specify a minimum checkpoint index that must not be lost in a crash.
         _clear(directory, files)
         if restore is not None:
             restore(directory, index)
     if _read(directory, files) != here:
-        # Write the marker only if it differs, so that a member can restart on a full disk.
+        # Write the marker only if it has changed, so that a member can restart even when the disk is full.
         _write(directory, here, files)
     return trusted
 
 
 def demand_checkpoint(directory: Path, index: Index, files: FileSystem = _OS_FILES) -> None:
-    """Durably require the next start to discard the file, and restore a checkpoint at ``index`` or later."""
+    """Durably mark the store to be rebuilt on the next startup from a checkpoint at ``index`` or later."""
     _write(directory, f"{_RESTORE} {index}", files)
 
 
 def distrust(directory: Path, files: FileSystem = _OS_FILES) -> None:
-    """Make the next start discard the file, which may be damaged. An earlier demand for a checkpoint is kept."""
+    """Mark the store file as possibly damaged, so that it is discarded on the next startup.
+
+    Any minimum checkpoint index that is already recorded is preserved.
+    """
     text = f"{_RESTORE} {required_index(directory, files)}"
     _write(directory, text, files, _DISTRUST_DRAFT)
 
 
 def is_distrusted(directory: Path, files: FileSystem = _OS_FILES) -> bool:
-    """Return whether the next process will distrust the file, because it is damaged or was removed."""
+    """Return whether the store file will be untrusted on the next startup because of damage or removal."""
     marker = _read(directory, files)
     return marker is None or marker.startswith(_RESTORE)
 
 
 def required_index(directory: Path, files: FileSystem = _OS_FILES) -> Index:
-    """Return the minimum index of a checkpoint that may replace the file, or 0 if any checkpoint may."""
+    """Return the minimum checkpoint index for rebuilding the store, or 0 if any checkpoint can be used."""
     words = (_read(directory, files) or "").split()
     return int(words[-1]) if words[:1] == [_RESTORE] and words[-1].isdecimal() else 0
 
 
 def is_trusted(directory: Path, here: str, files: FileSystem = _OS_FILES) -> bool:
-    """Return whether a process with the witness ``here`` may trust the store in ``directory``.
+    """Return whether a process whose witness token is ``here`` can trust the store in ``directory``.
 
-    This check modifies no files.
+    This check does not modify any files.
     """
     return _read(directory, files) in (_CLEAN, here)
 
@@ -198,13 +211,13 @@ def is_usable(directory: Path, here: str, files: FileSystem = _OS_FILES) -> bool
 
 
 def mark_clean(directory: Path, files: FileSystem = _OS_FILES) -> None:
-    """Mark the file as clean, unless it is distrusted. It must have been synced, and must have no writer."""
+    """Mark the store file as clean, unless it is untrusted. The file must be synced and have no writer."""
     if not is_distrusted(directory, files):
         _write(directory, _CLEAN, files)
 
 
 def mark_open(directory: Path) -> None:
-    """Mark a copy of a trusted store as open and trusted, like the original.
+    """Mark a copy of a trusted store as open, so that it is trusted in the same way as the original.
 
     The marker is not synced, because the file is not trusted after an operating system crash anyway.
     """
@@ -213,7 +226,7 @@ def mark_open(directory: Path) -> None:
 
 
 def _is_on_disk(directory: Path, files: FileSystem) -> bool:
-    """Sync the file, and return whether it exists and is complete. Earlier write-backs may have failed."""
+    """Return whether the store file exists and syncs successfully, to detect earlier writeback failures."""
     if _TABLES not in files.list_names(str(directory)):
         return False
     try:
@@ -228,7 +241,7 @@ def _is_on_disk(directory: Path, files: FileSystem) -> bool:
 
 
 def _clear(directory: Path, files: FileSystem) -> None:
-    """Remove everything but the marker; make the directory if there is none."""
+    """Remove every file except the marker, or create the directory if it does not exist."""
     try:
         names = files.list_names(str(directory))
     except FileNotFoundError:
@@ -250,7 +263,7 @@ def _read(directory: Path, files: FileSystem) -> str | None:
     except OSError as error:
         if error.errno != errno.EIO:
             raise
-        # An unreadable marker leaves the file untrusted, and is replaced.
+        # If the marker is unreadable, treat the store file as untrusted. The marker will be replaced.
         return ""
     finally:
         file.close()
@@ -259,7 +272,7 @@ def _read(directory: Path, files: FileSystem) -> str | None:
 def _write(directory: Path, text: str, files: FileSystem, name: str = _DRAFT) -> None:
     """Replace the marker durably, by syncing a new file, renaming it and syncing the directory."""
     if name in files.list_names(str(directory)):
-        # Remove the draft that an interrupted process left behind.
+        # Remove the temporary file left behind by an interrupted process.
         files.unlink(str(directory / name))
     file = files.open(str(directory / name), is_new=True)
     try:
@@ -272,14 +285,14 @@ def _write(directory: Path, text: str, files: FileSystem, name: str = _DRAFT) ->
 
 
 def mount_of(path: Path) -> str:
-    """Return an id of the mount that contains ``path``, or a unique string if the kernel provides none.
+    """Return an id for the mount that contains ``path``, or a random string if the kernel provides no id.
 
-    The device, inode and mount number are not enough. They can be the same after a remount, even though unsynced writes
-    were lost.
+    The device, inode and mount numbers are not sufficient, because they can remain the same across a remount that lost
+    unsynced writes.
     """
     if is_tmpfs(path):
-        # A tmpfs is identified by its file system id. Its files never outlive it, and a restarted container mounts the
-        # same tmpfs again.
+        # Identify a tmpfs by its file system id. This is safe because files cannot outlive their tmpfs, and the id
+        # remains the same when a restarted container remounts the tmpfs.
         return f"tmpfs-{os.statvfs(path).f_fsid}"
     return _file_system(path) or _unique_mount(path) or f"unknown-{os.urandom(8).hex()}"
 
@@ -293,9 +306,9 @@ def is_tmpfs(path: Path) -> bool:
 
 
 def _file_system(path: Path) -> str:
-    """Identify the file system's kernel object, which ext4, XFS, F2FS and Btrfs recreate for each mount.
+    """Return an id for the file system's kernel object. ext4, XFS, F2FS and Btrfs create one per mount.
 
-    It stays the same when a container mounts the same volume again.
+    The id does not change when a container mounts the same volume again.
     """
     device = path.stat().st_dev
     link = Path(f"/sys/dev/block/{os.major(device)}:{os.minor(device)}")
@@ -306,7 +319,7 @@ def _file_system(path: Path) -> str:
 
 
 def _unique_mount(path: Path) -> str:
-    """Return the unique mount id, which is available since Linux 6.8."""
+    """Return the unique mount id. This requires Linux 6.8 or later."""
     answer = ctypes.create_string_buffer(_STATX_BYTES)
     name = os.fsencode(path)
     if not hasattr(_LIBC, "statx") or _LIBC.statx(_AT_FDCWD, name, 0, _STATX_MNT_ID_UNIQUE, answer):

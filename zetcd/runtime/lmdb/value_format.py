@@ -1,11 +1,11 @@
-"""Defines the stored format of a value in a store with checksums. This module does no I/O.
+"""Defines how values are encoded in a store with checksums. This module performs no I/O.
 
-    value ──► compressed, if it is a large record ──► encrypted, if there is a key ──► checksum ──► cut into parts
+    value ──► compress (large records only) ──► encrypt (if enabled) ──► add checksum ──► split into parts
 
-The checksum is outermost, so it is verified without a key. Only records of the history are compressed
-(`zetcd.core.mvcc.compression`) and split.
+The checksum is added after encryption, so it can be verified without the encryption key. Only key history records are
+compressed (see `zetcd.core.mvcc.compression`) and split.
 
-Invariant: a checksum matches only in the table and under the key that it was made for.
+Invariant: a checksum is valid only for the table and key that it was computed for.
 """
 
 from __future__ import annotations
@@ -18,7 +18,7 @@ from google_crc32c import extend
 
 #: The size of the checksum that follows each value.
 CHECKSUM_BYTES: Final = 4
-#: Maximum number of parts after the first.
+#: The maximum number of continuation parts in a split value.
 PARTS_MAX: Final = 3
 
 _pack_checksum: Final = struct.Struct("<I").pack
@@ -26,16 +26,18 @@ _pack_checksum: Final = struct.Struct("<I").pack
 _RESIDUE: Final = 0x48674BC7
 _PAGE_BYTES: Final = mmap.PAGESIZE
 _PAGE_HEADER_BYTES: Final = 16
-#: The largest value that shares a page. LMDB uses overflow pages unless two values and their keys fit into one.
+#: The size of the largest value that can share a page. LMDB uses overflow pages unless two values and their keys fit on
+#: a single page.
 SHARED_BYTES_MAX: Final = (_PAGE_BYTES - _PAGE_HEADER_BYTES) // 2 - 28
-#: Size of a part. Four parts fill a page.
+#: The size of a continuation part, chosen so that four parts fill a page.
 _PART_BYTES: Final = (_PAGE_BYTES - _PAGE_HEADER_BYTES) // 4 - 28
-#: A value is not split if its last page holds more than this, because too little space would be saved.
+#: A value is not split if it uses more than this many bytes of its last page, because splitting would save too little
+#: space.
 _REST_BYTES_MAX: Final = 3 * _PART_BYTES
 
 
 def with_checksum(table: int, key: bytes, content: bytes) -> bytes:
-    """Return ``content`` with its checksum."""
+    """Return ``content`` with its checksum appended."""
     return content + _pack_checksum(extend(table, key + content))
 
 
@@ -46,9 +48,9 @@ def is_intact(table: int, key: bytes, stored: bytes) -> bool:
 
 
 def parts_of(table: int, key: bytes, stored: bytes) -> list[bytes]:
-    """Split a large value into one part that fills whole pages, and small parts that can share pages.
+    """Split a large value into a main part that fills whole pages and smaller parts that can share pages.
 
-    Readers look for further parts when the first one does not match its checksum.
+    Readers look for continuation parts if the first part does not have a valid checksum on its own.
     """
     rest = (len(stored) + _PAGE_HEADER_BYTES) % _PAGE_BYTES
     if not 0 < rest <= _REST_BYTES_MAX:
@@ -56,6 +58,7 @@ def parts_of(table: int, key: bytes, stored: bytes) -> list[bytes]:
     first = max(len(stored) - rest, _PART_BYTES)
     parts = [stored[:first]]
     if is_intact(table, key, parts[0]):
-        # The first part would pass as a complete value, by chance or because a client crafted it, so do not split.
+        # Do not split the value if its first part would be mistaken for a complete value, either by chance or because a
+        # client crafted it that way.
         return [stored]
     return parts + [stored[at : at + _PART_BYTES] for at in range(first, len(stored), _PART_BYTES)]

@@ -1,13 +1,14 @@
-"""The links between the raft actors of different nodes. They carry frames without interpreting them.
+"""Transports frames between the raft actors on different nodes, without interpreting them.
 
-Each node binds one PULL socket per peer listen URL and connects two PUSH sockets to each advertised URL
-of every peer: one lane for small urgent messages (heartbeats, votes, answers), one for entries, so that
-a heartbeat never queues behind megabytes. A frame is a 28-byte header and a MessagePack body:
+Each node binds one PULL socket per peer listen URL, and connects two PUSH sockets, called lanes, to each URL that a
+peer advertises. One lane carries small urgent messages (heartbeats, votes and responses) and the other carries log
+entries, so a heartbeat is never queued behind megabytes of data. A frame consists of a 28-byte header and a MessagePack
+body:
 
     magic(1) major(1) kind(1) log version(1) cluster id(8) sender(8) receiver(8) | body
 
-To keep frames in order, only one URL of a peer is used at a time, namely the first that works reliably. A link drops
-frames while its connection is full or down, which Raft tolerates.
+To preserve frame order, only one of a peer's URLs is used at a time. The first URL that works reliably is chosen.
+Frames are dropped while a connection is down or its queue is full. Raft tolerates this loss.
 """
 
 from __future__ import annotations
@@ -33,15 +34,15 @@ from zetcd.runtime.sockets.inlet import Inlet
 _HEADER: Final = struct.Struct(">BBBBQQQ")
 _HEADER_BYTES: Final[int] = _HEADER.size
 _MAGIC: Final = 0x70
-#: The major version of the peer protocol. It changes only when old and new versions cannot talk to each other.
+#: The major version of the peer protocol. It is incremented only for incompatible changes.
 PEER_MAJOR: Final = 1
 
 #: The body is a Raft `PeerMessage`.
 KIND_RAFT: Final = 1
 #: The body is a `PeerControl` message.
 KIND_CONTROL: Final = 2
-#: The body is a `PeerJoin` message. The header's cluster and receiver are ignored, because the sender does not know
-#: them yet.
+#: The body is a `PeerJoin` message. The cluster id and receiver id in the header are ignored because the sender does
+#: not know them yet.
 KIND_JOIN: Final = 3
 #: The body is a message for the snapshot actor; see `zetcd.runtime.peers.snapshot_lanes`.
 KIND_SNAPSHOT: Final = 4
@@ -49,24 +50,26 @@ KIND_SNAPSHOT: Final = 4
 #: internal, and is never sent.
 KIND_OTHER_CLUSTER: Final = 256
 
-#: The queue limit of an urgent lane, which holds a few seconds of heartbeats and responses.
+#: The maximum number of frames queued on the connection for urgent messages. This is enough for a few seconds of
+#: heartbeats and responses.
 _URGENT_FRAMES_MAX: Final = 4_096
-#: The queue limit of an entries lane. Raft's inflight window limits the total size of these frames.
+#: The maximum number of frames queued on the connection for log entries. Their total size is bounded by Raft's inflight
+#: window.
 _ENTRIES_FRAMES_MAX: Final = 1_024
-#: The limit on lanes to non-members. The least recently used lane is closed first.
+#: The maximum number of open connections to non-members. The least recently used connection is closed first.
 _STRANGERS_MAX: Final = 16
 _POLLOUT: Final = int(zmq.POLLOUT)
-#: The limit on distinct rejection reasons that are kept for the log.
+#: The maximum number of distinct rejection reasons to retain for logging.
 _REJECTIONS_MAX: Final = 16
 
 
 def pack_frame(kind: int, cluster_id: int, sender: NodeID, to: NodeID, body: bytes) -> bytes:
-    """Return a frame for a member."""
+    """Build a frame addressed to a member."""
     return _HEADER.pack(_MAGIC, PEER_MAJOR, kind, LOG_VERSION, cluster_id, sender, to) + body
 
 
 class PeerFrame:
-    """One frame that passed the header checks."""
+    """A received frame whose header has been validated."""
 
     __slots__ = ("body", "kind", "log_version", "sender")
 
@@ -76,12 +79,15 @@ class PeerFrame:
         self.sender = sender
         self.kind = kind
         self.body = body
-        #: The sender's log version; 0.1.0 and 0.2.0 both send 0.
+        #: The sender's log format version. Releases 0.1.0 and 0.2.0 both send 0.
         self.log_version = log_version
 
 
 def unpack_frame(parts: list[bytes]) -> PeerFrame | None:
-    """Parse a frame without checking its recipient. Return None if it is not valid in this protocol version."""
+    """Parse a frame without checking its recipient.
+
+    Return None if the frame is malformed or uses a different protocol version.
+    """
     frame = parts[0]
     if len(parts) != 1 or len(frame) < _HEADER_BYTES:
         return None
@@ -92,23 +98,23 @@ def unpack_frame(parts: list[bytes]) -> PeerFrame | None:
 
 
 class PeerSender(Protocol):
-    """The interface for sending to other nodes."""
+    """The interface for sending frames to other nodes."""
 
     def set_peers(self, peers: dict[NodeID, tuple[str, ...]]) -> None:
-        """Connect to exactly these peers. Their URLs must contain IP addresses, not host names.
+        """Replace the set of connected peers. The URLs must contain IP addresses rather than host names.
 
-        If a peer moves, frames go to its old URL until the new one is connected.
+        If a peer's URL changes, frames are sent to the old URL until a connection to the new one is established.
         """
         ...
 
     def send(
         self, to: NodeID, body: bytes, *, kind: int = KIND_RAFT, is_urgent: bool = True
     ) -> bool:
-        """Send a frame without waiting. Return False if it was dropped."""
+        """Send a frame without blocking. Return False if it was dropped."""
         ...
 
     def send_once(self, urls: tuple[str, ...], to: NodeID, body: bytes, *, kind: int) -> None:
-        """Send one frame to a node that is not a peer, without waiting; it may be lost."""
+        """Send a single frame to a node that is not a peer, without blocking. Delivery is not guaranteed."""
         ...
 
     def close(self) -> None:
@@ -120,7 +126,7 @@ class PeerLinks(PeerSender, Protocol):
     """The interface through which the raft actor talks to other nodes."""
 
     def receive(self, limit: int) -> list[PeerFrame]:
-        """Return at most ``limit`` frames without waiting."""
+        """Return up to ``limit`` frames without blocking."""
         ...
 
     def rejections(self) -> tuple[str, ...]:
@@ -128,20 +134,23 @@ class PeerLinks(PeerSender, Protocol):
         ...
 
     def is_connected(self, to: NodeID) -> bool:
-        """Return whether a frame could be sent to a peer now."""
+        """Return whether a frame can currently be sent to a peer."""
         ...
 
     def url_in_use(self, to: NodeID) -> str:
-        """Return the URL to which frames for a peer go; empty if there is none."""
+        """Return the URL currently used to reach a peer, or an empty string if there is none."""
         ...
 
     def reconnect_entries(self, to: NodeID) -> None:
-        """Replace the connection that carries entries to a peer, and drop the frames that wait for it."""
+        """Reopen the connection that carries log entries to a peer, dropping any frames queued on it."""
         ...
 
 
 class _Lanes:
-    """The urgent lane and the entries lane to one URL. An actor that sends no entries has only one lane."""
+    """The two connections (lanes) to a peer URL, one for urgent messages and one for log entries.
+
+    An actor that does not send entries uses a single lane.
+    """
 
     __slots__ = ("_connected_at", "_context", "_routes", "entries", "urgent", "url")
 
@@ -158,7 +167,7 @@ class _Lanes:
         self._context = context
         self._routes = routes
         self.entries = self._entries_lane() if has_entries_lane else self.urgent
-        #: The time since which the lanes have been connected at every check.
+        #: When the lanes were first seen to be connected. This is reset whenever a check finds them disconnected.
         self._connected_at = math.inf
 
     def _entries_lane(self) -> zmq.Socket[bytes]:
@@ -171,7 +180,7 @@ class _Lanes:
         self.entries = self._entries_lane()
 
     def is_steady(self) -> bool:
-        """Return whether the lanes have been connected long enough for TCP to have noticed a dead link."""
+        """Return whether the connections have been up long enough that TCP would have detected a dead link."""
         now = time.monotonic()
         self._connected_at = min(self._connected_at, now)
         return self.is_connected() and now - self._connected_at >= self._routes.times.stall
@@ -190,13 +199,14 @@ class _Lanes:
 
 
 class _Peer:
-    """The lanes to all URLs of one peer."""
+    """The connections to each of a peer's URLs."""
 
     __slots__ = ("_current", "_lanes", "_urls")
 
     def __init__(self, first: _Lanes) -> None:
         self._urls: tuple[str, ...] = (first.url,)
-        #: The lanes in use. After a peer moves, these keep its old URL until the new one is connected.
+        #: The lanes currently in use. If the peer's URL changes, the old lanes are used until the new ones are
+        #: connected.
         self._current = first
         self._lanes = {first.url: first}
 
@@ -213,9 +223,10 @@ class _Peer:
                 self._lanes.pop(url).close(0)
 
     def current(self) -> _Lanes:
-        """Return the lanes to use.
+        """Return the lanes to use for sending to this peer.
 
-        Switch to another URL if the current one has failed or is outdated, or if a preferred URL works.
+        Switch to another URL if the current one has failed or is no longer advertised, or if a higher-priority URL is
+        working.
         """
         current = self._current
         if len(self._lanes) == 1:
@@ -256,28 +267,33 @@ def peer_lane(
     is_bulk: bool = False,
     routes: PeerRoutes = DIRECT,
 ) -> zmq.Socket[bytes]:
-    """Return a socket that sends frames to the first of ``urls``, preferring those with TLS."""
+    """Return a socket for sending frames to one of ``urls``, choosing the first TLS URL if there is one.
+
+    Otherwise, the first URL is used.
+    """
     socket = context.socket(zmq.PUSH)
     socket.setsockopt(zmq.SNDHWM, frames_max)
-    # Without IMMEDIATE, frames for a dead peer would pile up, and be delivered when they are long outdated.
+    # Without IMMEDIATE, frames for a dead peer would accumulate and be delivered long after they have become stale.
     socket.setsockopt(zmq.IMMEDIATE, int(is_immediate))
     socket.setsockopt(zmq.RECONNECT_IVL, 50)
-    # Reconnect quickly, because a member that restarts empty must be reached within `RaftConfig.founding_wait`.
+    # Reconnect quickly, because a member that restarts with no data must be contacted within
+    # `RaftConfig.founding_wait`.
     socket.setsockopt(zmq.RECONNECT_IVL_MAX, 150)
-    # Pings generate traffic, so that TCP notices a link that died silently. The ping timeout matters only behind a
-    # proxy, which acknowledges data on the peer's behalf.
+    # Pings generate traffic so that TCP can detect a silently dropped connection. The ping timeout matters only if a
+    # proxy is acknowledging data on the peer's behalf.
     seconds = routes.times.backlog if is_bulk else routes.times.exchange
     socket.setsockopt(zmq.HEARTBEAT_IVL, 1_000)
     socket.setsockopt(zmq.HEARTBEAT_TIMEOUT, int(seconds * 1000))
     socket.setsockopt(zmq.LINGER, 0)
     routes.limit_waits(socket)
-    # A PUSH socket with several URLs would spread frames over them and lose their order.
+    # Connect to only one URL. A PUSH socket with multiple URLs would distribute frames among them, so they could arrive
+    # out of order.
     routes.connect(socket, urls)
     return socket
 
 
 class ZmqPeerSender:
-    """The sending half of peer links over ZeroMQ and TCP."""
+    """The sending side of the peer links, implemented with ZeroMQ over TCP."""
 
     def __init__(
         self,
@@ -288,7 +304,10 @@ class ZmqPeerSender:
         has_entries_lane: bool = False,
         routes: PeerRoutes = DIRECT,
     ) -> None:
-        """Start without peers. A separate entries lane keeps bulk frames from delaying urgent ones."""
+        """Create a sender with no peers.
+
+        If ``has_entries_lane`` is set, log entries use a separate connection so that they do not delay urgent frames.
+        """
         self._has_entries_lane = has_entries_lane
         self._routes = routes
         self._context = context
@@ -296,7 +315,7 @@ class ZmqPeerSender:
         self._node_id = node_id
         self._peers: dict[NodeID, _Peer] = {}
         self._headers: dict[tuple[NodeID, int], bytes] = {}
-        #: The lanes that `send_once` has opened and their expiry times, keyed by URL and ordered by expiry.
+        #: The connections opened by `send_once`, with their expiry times. They are keyed by URL and ordered by expiry.
         self._strangers: dict[str, tuple[zmq.Socket[bytes], float]] = {}
 
     def set_peers(self, peers: dict[NodeID, tuple[str, ...]]) -> None:
@@ -348,7 +367,10 @@ class ZmqPeerSender:
         self._close_strangers(time.monotonic())
 
     def _lane_to_stranger(self, url: str) -> zmq.Socket[bytes]:
-        """Return a lane to a non-member. It stays open while it is used, so that slow handshakes can finish."""
+        """Return a connection to a non-member.
+
+        The connection remains open as long as it is being used, so that a slow handshake has time to complete.
+        """
         parse_url(url, PEER_SCHEMES)
         if url in self._strangers:
             lane = self._strangers.pop(url)[0]
@@ -364,14 +386,14 @@ class ZmqPeerSender:
                 lane.close(0)
 
     def close(self) -> None:
-        """Close all sockets, allowing a moment for the last frames, such as a leadership transfer, to be sent."""
+        """Close all sockets, waiting briefly for pending frames such as a leadership transfer to be sent."""
         for peer in self._peers.values():
             peer.close(200)
         self._close_strangers(float("inf"))
 
 
 class ZmqPeerLinks(ZmqPeerSender):
-    """Peer links over ZeroMQ and TCP."""
+    """Peer links implemented with ZeroMQ over TCP."""
 
     def __init__(
         self,
@@ -386,8 +408,8 @@ class ZmqPeerLinks(ZmqPeerSender):
         """Bind the listen URLs.
 
         Raises:
-            PortInUse: another process listens on one of them.
-            zmq.ZMQError: this machine cannot listen there at all.
+            PortInUse: another process is already listening on one of the URLs.
+            zmq.ZMQError: one of the URLs cannot be used on this machine.
         """
         super().__init__(
             context, cluster_id=cluster_id, node_id=node_id, has_entries_lane=True, routes=routes
@@ -404,13 +426,13 @@ class ZmqPeerLinks(ZmqPeerSender):
         return self._inbox
 
     def reconnect_entries(self, to: NodeID) -> None:
-        """Replace the connection that carries entries to a peer, and drop the frames that wait for it."""
+        """Reopen the connection that carries log entries to a peer, dropping any frames queued on it."""
         lanes = self._current(to)
         if lanes is not None:
             lanes.reconnect_entries()
 
     def receive(self, limit: int) -> list[PeerFrame]:
-        """Return at most ``limit`` frames without waiting."""
+        """Return up to ``limit`` frames without blocking."""
         if self._strangers:
             self._close_strangers(time.monotonic())
         frames: list[PeerFrame] = []
@@ -424,26 +446,29 @@ class ZmqPeerLinks(ZmqPeerSender):
         return frames
 
     def _check(self, parts: list[bytes]) -> PeerFrame | None:
-        """Return the frame if it is meant for this node of this cluster."""
+        """Return the parsed frame if it is addressed to this node and cluster."""
         frame = parts[0]
         if len(parts) != 1 or len(frame) < _HEADER_BYTES:
-            self._reject("a peer frame is malformed")
+            self._reject("received a malformed frame from a peer")
             return None
         magic, major, kind, log_version, cluster_id, sender, to = _HEADER.unpack_from(frame)
         if magic != _MAGIC or major != PEER_MAJOR:
-            self._reject(f"a peer speaks protocol version {major}, this node {PEER_MAJOR}")
+            self._reject(
+                f"a peer is using protocol version {major}, but this node uses version {PEER_MAJOR}"
+            )
         elif kind == KIND_JOIN:
             return PeerFrame(sender, kind, memoryview(frame)[_HEADER_BYTES:])
         elif cluster_id != self._cluster_id:
             self._reject(
-                f"cluster ID mismatch: member {sender:016x} belongs to cluster {cluster_id:016x}, "
-                f"this node to {self._cluster_id:016x}"
+                f"cluster ID mismatch: member {sender:016x} belongs to cluster {cluster_id:016x}, but this node "
+                f"belongs to cluster {self._cluster_id:016x}"
             )
             if kind == KIND_CONTROL and to == self._node_id:
                 return PeerFrame(sender, KIND_OTHER_CLUSTER, memoryview(frame)[_HEADER_BYTES:])
         elif to != self._node_id:
             self._reject(
-                f"member {sender:016x} takes this node for {to:016x}; it is {self._node_id:016x}"
+                f"member {sender:016x} sent a frame addressed to member {to:016x}, but this node is member "
+                f"{self._node_id:016x}"
             )
         else:
             return PeerFrame(sender, kind, memoryview(frame)[_HEADER_BYTES:], log_version)

@@ -1,9 +1,9 @@
 """Queries a running cluster for its member list before this node joins it.
 
-The node sends a query to each peer URL of ``initial-cluster``, and every running member answers to the node's own
-peer URLs. `zetcd.core.membership.joining` derives the node's identity from the answers. Host names are resolved
-repeatedly, because a name server may start late. A member that introduces itself is queried too, because
-``initial-cluster`` may be outdated.
+The joining node sends a query to each peer URL in ``initial-cluster``, and every running member sends its response to
+the node's own peer URLs. `zetcd.core.membership.joining` then derives the node's identity from the responses. Host
+names are resolved repeatedly, because DNS may not be available at first. Since ``initial-cluster`` may be out of date,
+the node also queries any member that introduces itself.
 """
 
 from __future__ import annotations
@@ -33,14 +33,16 @@ from zetcd.runtime.peers.routes import DIRECT, Channel, PeerRoutes
 
 _DECODER: Final = UnionDecoder(PeerJoin)
 _CONTROL_DECODER: Final = UnionDecoder(PeerControl)
-#: The maximum number of members that are queried after introducing themselves. No cluster is this large.
+#: The maximum number of additional members to query after they have contacted this node. No real cluster reaches this
+#: limit.
 _INTRODUCED_MAX: Final = 16
-#: The interval between a founder's queries. It is short, because a founder listens only briefly.
+#: How often a bootstrapping member repeats its query. The interval is short because the member waits only briefly for
+#: responses.
 _FOUNDER_INTERVAL_SECONDS: Final = 0.05
-#: The factor that extends the timeout while a member is connected. That member may be unable to answer until it can
-#: resolve this node's name.
+#: The timeout is multiplied by this factor while a connection to a member is open, because that member may be unable to
+#: respond until it can resolve this node's host name.
 _CONNECTED_FACTOR: Final = 9
-#: The time limit for resolving host names in order to compare URLs, as in etcd.
+#: The timeout for resolving host names when comparing URLs. etcd uses the same value.
 _LOOKUP_SECONDS: Final = 30.0
 _ASK_INTERVAL_SECONDS: Final = 0.3
 _FRAME_BYTES_MAX: Final = 1 << 20
@@ -58,17 +60,17 @@ def ask_who_i_am(
     patience_seconds: float = 0.0,
     routes: PeerRoutes = DIRECT,
 ) -> Found:
-    """Return the identity of a node that joins a running cluster.
+    """Query a running cluster to determine the identity of this joining node.
 
     Args:
         joining: This node's cluster settings.
-        listen_urls: The peer URLs to listen on, which are released on return.
-        patience_seconds: How long to wait for the first answer; by default this follows the election timeout.
-        routes: How other members are reached.
+        listen_urls: The peer URLs to listen on. Their ports are released before the function returns.
+        patience_seconds: How long to wait for the first response. The default is derived from the election timeout.
+        routes: How to connect to other members.
 
     Raises:
-        CannotJoin: no member answers, or the answers do not match the configuration.
-        PortInUse: another process listens there.
+        CannotJoin: no member responded, or the responses do not match the configuration.
+        PortInUse: another process is already listening on one of the URLs.
     """
     with _listening(joining, listen_urls, routes) as questions:
         return questions.ask(patience_seconds or routes.times.exchange)
@@ -82,19 +84,19 @@ def find_cluster(
     seconds: float,
     routes: PeerRoutes = DIRECT,
 ) -> Found | None:
-    """Ask a running cluster for this node's identity, if this is a founding member without a log.
+    """Check whether this node's cluster is already running, and if so, return the node's identity.
 
-    Return None if no member answers.
+    This function is used by initial members that start without a log. It returns None if no member responds.
 
     Args:
         joining: This node's cluster settings.
-        listen_urls: The peer URLs to listen on, which are released on return.
-        is_own: Returns whether an answer comes from this node's own cluster.
-        seconds: How long to listen.
-        routes: How other members are reached.
+        listen_urls: The peer URLs to listen on. Their ports are released before the function returns.
+        is_own: A function that returns whether a response came from this node's own cluster.
+        seconds: How long to wait for responses.
+        routes: How to connect to other members.
 
     Raises:
-        PortInUse: another process listens there.
+        PortInUse: another process is already listening on one of the URLs.
     """
     with _listening(joining, listen_urls, routes) as questions:
         return questions.poll(is_own, seconds)
@@ -113,7 +115,7 @@ def _listening(joining: Joining, urls: Sequence[str], routes: PeerRoutes) -> Ite
 
 
 class _Questions:
-    """The sockets of a joining node, and the answers that it has received."""
+    """Sends member list queries for a joining node and collects the responses."""
 
     def __init__(
         self, context: zmq.Context[zmq.Socket[bytes]], joining: Joining, routes: PeerRoutes
@@ -122,7 +124,7 @@ class _Questions:
         self._routes = routes
         self._inbox = peer_inbox(context, _FRAME_BYTES_MAX, routes)
         self._links = ZmqPeerSender(context, cluster_id=0, node_id=0, routes=routes)
-        #: The URLs to query, keyed by a local number because no member id is known yet.
+        #: The URLs to query. They are keyed by a locally assigned number because the member ids are not known yet.
         self._asked = {number: (url,) for number, url in enumerate(joining.asked_urls, 1)}
         self._names = NameLookups()
         #: The lookup error for each host name that could not be resolved.
@@ -130,23 +132,23 @@ class _Questions:
         self._addresses = AddressBook()
         self._addresses.keep(joining.asked_urls)
         self._answers: dict[NodeID, MembersAnswer] = {}
-        #: The members of an existing cluster that already regard this node as a member.
+        #: The members of an existing cluster that already have this node in their member list.
         self._introduced: set[NodeID] = set()
-        #: The peer URLs of other nodes that are also querying for the members.
+        #: The peer URLs of other nodes that are also querying for the member list.
         self._askers: set[tuple[str, ...]] = set()
 
     def listen(self, urls: Sequence[str]) -> None:
-        """Listen for the answers."""
+        """Start listening for responses."""
         self._routes.bind(self._inbox, urls, Channel.RAFT)
 
     def close(self) -> None:
-        """Close every socket, so that the ports are free again."""
+        """Close all sockets to release their ports."""
         self._inbox.close(0)
         self._links.close()
         self._names.close()
 
     def ask(self, patience_seconds: float) -> Found:
-        """Repeat the query until the answers identify this node."""
+        """Repeat the query until this node's identity can be determined from the responses."""
         started = answered = time.monotonic()
         while True:
             if not self._answers:
@@ -164,26 +166,27 @@ class _Questions:
         return [urls[0] for number, urls in self._asked.items() if self._links.is_connected(number)]
 
     def _may_await_names(self) -> bool:
-        """Return whether a member receives the queries, but must resolve a host name to answer them."""
+        """Return whether a member is receiving the queries but must resolve this node's host name to respond."""
         return bool(self._connected_urls() and names_in(self._joining.peer_urls))
 
     def _silence(self, seconds: float) -> str:
-        """Describe which members have not answered, and the possible reasons."""
+        """Return a message listing the members that did not respond and the possible causes."""
         if not self._asked:
             setting = "join" if self._joining.initial_cluster is None else "initial-cluster"
-            return f"{setting} names no other member"
+            return f"{setting} does not list any other members"
         asked = ", ".join(urls[0] for urls in self._asked.values())
-        parts = [f"none of {asked} has answered within {seconds:g} s"]
+        parts = [f"no response from {asked} within {seconds:g} s"]
         parts += (f"{name}: {error}" for name, error in self._name_errors.items())
         if connected := self._connected_urls():
             parts.append(
-                f"{', '.join(connected)} can be reached, and would answer at "
-                f"{', '.join(self._joining.peer_urls)}: check that members can resolve and reach that URL"
+                f"connected to {', '.join(connected)}, but responses use a separate connection to "
+                f"{', '.join(self._joining.peer_urls)}, so check that the other members can resolve and reach "
+                "that URL"
             )
         return "; ".join(parts)
 
     def poll(self, is_own: Callable[[MembersAnswer], bool], seconds: float) -> Found | None:
-        """Listen for ``seconds``, or for longer if a reachable member has not answered yet."""
+        """Query the cluster for ``seconds``, extending the wait if a reachable member has not responded yet."""
         until = time.monotonic() + seconds
         while True:
             self._ask_all(_FOUNDER_INTERVAL_SECONDS)
@@ -197,13 +200,13 @@ class _Questions:
                 return None
 
     def _overtime(self, *, has_answers: bool) -> float:
-        """Return the extra time that a founding member waits if there are signs of a running cluster."""
+        """Return how much longer an initial member should wait if the cluster appears to be running already."""
         if self._introduced - self._answers.keys():
             return self._routes.times.exchange
         return self._routes.times.contact if has_answers or self._is_unanswered() else 0.0
 
     def _is_unanswered(self) -> bool:
-        """Return whether a connected node has neither answered nor sent a query of its own."""
+        """Return whether any connected node has sent neither a response nor a query of its own."""
         cluster = self._joining.initial_cluster or {}
         owners = {url: name for name, urls in cluster.items() for url in urls}
         connected = {owners.get(url, url) for url in self._connected_urls()}
@@ -236,7 +239,8 @@ class _Questions:
         until = time.monotonic() + seconds
         while (left := until - time.monotonic()) > 0 and self._inbox.poll(int(left * 1000) + 1):
             frame = unpack_frame(self._inbox.recv_multipart())
-            # Other frames come from a leader that already knows this node, and will be resent.
+            # It is safe to drop other kinds of frames. They come from a leader that already knows about this node, and
+            # the leader will resend them.
             with suppress(*DECODE_ERRORS):
                 if frame is not None and frame.kind == KIND_JOIN:
                     self._take(_DECODER.decode(frame.body))
@@ -262,12 +266,15 @@ class _Questions:
         self._addresses.keep(each[0] for each in self._asked.values())
 
     def _decide(self, elapsed: float) -> Found | None:
-        """Return this node's identity, or None to keep waiting. ``elapsed`` is the time since the first answer.
+        """Return this node's identity, or None to keep waiting.
 
-        A member may be lagging, so neither the first answer nor a mismatch is treated as final immediately.
+        ``elapsed`` is the time since the first response arrived.
+
+        A lagging member may send a stale member list, so this method allows time for more responses before it accepts
+        the first one or reports a mismatch.
 
         Raises:
-            CannotJoin: the answers have contradicted the configuration for some time.
+            CannotJoin: the responses still conflict with the configuration after a grace period.
         """
         cluster = self._joining.initial_cluster
         others_count = (
@@ -279,7 +286,7 @@ class _Questions:
         try:
             return identify(tuple(self._answers.values()), self._joining, self._names.known)
         except CannotJoin:
-            # The URLs may differ only in using a host name instead of an address.
+            # The URLs may still be equivalent, if one uses a host name where the other uses an IP address.
             unknown = self._look_up_names()
             if elapsed >= (_LOOKUP_SECONDS if unknown else self._routes.times.contact):
                 raise

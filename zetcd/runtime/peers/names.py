@@ -1,7 +1,7 @@
-"""Checks that a member's certificate matches the address that it connects from, as etcd does.
+"""Checks that a peer's certificate matches its source address, as etcd does.
 
-A certificate without alternative names is accepted from any address. Host names are resolved. During a DNS outage, the
-last answer is reused, so that known members can still connect.
+A certificate with no subject alternative names is accepted from any address. Host names in the certificate are resolved
+through DNS. During a DNS outage, the most recent results are reused so that known members can still connect.
 """
 
 from __future__ import annotations
@@ -15,16 +15,19 @@ from zetcd.runtime.tls.contexts import PeerCertificate, alternative_names, is_fo
 
 #: The timeout for a DNS lookup.
 _LOOKUP_SECONDS: Final = 2.0
-#: How long to wait for a lookup before using the previous answer, if there is one.
+#: How long to wait for a lookup before falling back to the cached result, if there is one.
 _PATIENCE_SECONDS: Final = 0.5
 
 
 class NameCache:
-    """Resolves a name on every request, and falls back on its last result. Use it from one event loop only.
+    """A resolver that performs a fresh lookup for every request and uses cached results only as a fallback.
 
-    A caller waits only briefly for a name that has been resolved before.
+    Each instance must be used from a single event loop.
 
-    The event loop's resolver is not used, because a few hanging lookups would block its small thread pool.
+    If a name has been resolved before, the caller waits only briefly for the new result.
+
+    This class avoids the event loop's built-in resolver, because a few hung lookups would exhaust its small thread
+    pool.
     """
 
     def __init__(self, resolve: Resolve = look_up) -> None:
@@ -34,21 +37,21 @@ class NameCache:
         self._is_listening = False
 
     async def find(self, name: str) -> tuple[str, ...]:
-        """Return the addresses of a name. This may take as long as the name servers do.
+        """Resolve a host name to its addresses. This can be slow if the name servers are slow to respond.
 
         Raises:
-            OSError: the name has no known address.
+            OSError: the name could not be resolved and there is no cached result.
         """
         if is_address(name):
             return (name,)
         return await self.ask(name)
 
     def known(self, name: str) -> tuple[str, ...]:
-        """Return the cached result for a name, without a lookup."""
+        """Return the cached result for a name without performing a lookup."""
         return self._lookups.known.get(name, ())
 
     async def ask(self, question: str) -> tuple[str, ...]:
-        """Run another kind of lookup, such as a reverse lookup. Raises the same errors as `find`."""
+        """Run a forward or reverse lookup with the configured resolver. Raise the same errors as `find`."""
         loop = asyncio.get_running_loop()
         if not self._is_listening:
             self._is_listening = True
@@ -82,23 +85,23 @@ class NameCache:
                     future.set_result(answer)
 
     def close(self) -> None:
-        """Stop listening for answers."""
+        """Stop waiting for lookup results."""
         if self._is_listening:
             asyncio.get_running_loop().remove_reader(self._lookups.fileno())
         self._lookups.close()
 
 
 def name_of(address: str) -> tuple[str, ...]:
-    """Look up the host name of an address. This may block for a long time.
+    """Perform a reverse DNS lookup on an address. This may block for a long time.
 
     Raises:
-        OSError: the name has no address, or no name server answers.
+        OSError: the address has no host name, or no name server responded.
     """
     return (socket.getnameinfo((address, 0), socket.NI_NAMEREQD)[0],)
 
 
 class PeerNames:
-    """Checks certificates against peer addresses. Use it from one event loop only."""
+    """Checks certificates against peer addresses. Each instance must be used from a single event loop."""
 
     def __init__(self, names: NameCache) -> None:
         self._names = names
@@ -126,7 +129,7 @@ class PeerNames:
     async def _is_any(
         self, certificate: PeerCertificate, names: tuple[str, ...], address: str
     ) -> bool:
-        """Return whether any name matches the address, running the reverse and forward lookups concurrently."""
+        """Return whether any of the names matches the address. Forward and reverse lookups run concurrently."""
         questions = [self._has_name(certificate, address)]
         questions += [self._leads_to(name, address) for name in names]
         tasks = [asyncio.ensure_future(each) for each in questions]
@@ -153,5 +156,5 @@ class PeerNames:
             return False
 
     def close(self) -> None:
-        """Stop listening for answers."""
+        """Stop waiting for lookup results."""
         self._addresses.close()

@@ -1,6 +1,7 @@
-"""Delays reconnects to a peer that is down or refuses this member, because ZeroMQ would retry at once.
+"""Applies a back-off when reconnecting to a peer that is down or is rejecting this member.
 
-ZeroMQ counts every connection to the tunnel as a success, so its own back-off never grows.
+ZeroMQ would otherwise retry immediately. It treats every connection to the local tunnel as a success, so its own
+back-off never increases.
 """
 
 from __future__ import annotations
@@ -12,32 +13,35 @@ from zetcd.runtime.peers.routes import Destination
 
 _PAUSE_SECONDS_MIN: Final = 0.1
 _PAUSE_SECONDS_MAX: Final = 1.0
-#: The maximum back-off for a closed port. It is short because retries are cheap, and because a starting member without
-#: a log waits only briefly for its peers.
+#: The maximum back-off when the peer's port is closed. It is short because these retries are cheap, and because a
+#: member that starts without a log waits only briefly for its peers.
 _CLOSED_SECONDS_MAX: Final = 0.2
-#: The limit on remembered destinations, which exceeds the size of any cluster.
+#: The maximum number of destinations to track. No real cluster reaches this limit.
 _DESTINATIONS_MAX: Final = 256
 
 
 class PeerPace:
-    """Tracks the reconnect back-off of each destination."""
+    """Tracks the reconnect back-off for each destination."""
 
     def __init__(self) -> None:
-        #: For each destination, the event loop time of the next attempt and the current back-off.
+        #: Maps each destination to the time of its next attempt (on the event loop's clock) and its current back-off.
         self._pauses: dict[Destination, tuple[float, float]] = {}
 
     async def wait(self, destination: Destination) -> None:
-        """Wait until the destination may be tried again."""
+        """Wait until the back-off for the destination has elapsed."""
         not_before, _ = self._pauses.get(destination, (0.0, 0.0))
         loop = asyncio.get_running_loop()
-        # Sleep again if the loop wakes early, or `lost` would assume that another connection set this back-off.
+        # Sleep again if the timer fires early. Otherwise, `lost` would assume that another connection had set the
+        # current back-off.
         while (seconds := not_before - loop.time()) > 0:  # noqa: ASYNC110 - no event, but a time
             await asyncio.sleep(min(seconds, _PAUSE_SECONDS_MAX))
 
     def lost(self, destination: Destination, *, is_refusal: bool, is_closed: bool = False) -> None:
-        """Record the end of a connection. ``is_refusal`` means that it failed to open, or was refused.
+        """Update the back-off after a connection closes or fails.
 
-        ``is_closed`` means that nothing listens at the destination.
+        ``is_refusal`` means that the connection could not be established or was rejected by the peer.
+
+        ``is_closed`` means that nothing is listening on the destination port.
         """
         if not is_refusal:
             self._pauses.pop(destination, None)

@@ -1,7 +1,7 @@
 """Joins two connections, so that data received on either one is sent on the other.
 
-Back-pressure is passed on: while one end cannot write, the other is not read, so each direction holds at most two
-bounded buffers. Closing either end closes the other.
+Back-pressure propagates between the two connections. While one of them cannot accept writes, reading from the other is
+paused, so each direction uses at most two bounded buffers. Closing either connection closes the other.
 """
 
 from __future__ import annotations
@@ -10,14 +10,17 @@ import asyncio
 from collections.abc import Callable
 from typing import Final, cast
 
-#: Once one end has buffered this many bytes, reading from the other end pauses.
+#: When one connection's write buffer reaches this size, reading from the other connection is paused.
 _WRITE_BUFFER_BYTES: Final = 256 * 1024
-#: How long buffered data may take to be sent once the other end is gone.
+#: How long to keep flushing buffered data after the other end has closed.
 _FAREWELL_SECONDS: Final = 5.0
 
 
 class PipedEnd(asyncio.Protocol):
-    """One end of a pair of joined connections. Until it is joined, it reads only on request."""
+    """One of two connections that forward data to each other.
+
+    Until the two are joined, data is read only on demand.
+    """
 
     def __init__(self) -> None:
         self.transport: asyncio.Transport
@@ -25,20 +28,21 @@ class PipedEnd(asyncio.Protocol):
         self.bytes_in = 0
         #: Whether this side initiated the close.
         self.is_finishing = False
-        #: Called when a joined end closes. It receives the error, or None after a clean close.
+        #: Called when this connection closes after being joined. The callback receives the error, or None after a clean
+        #: close.
         self.on_lost: Callable[[PipedEnd, Exception | None], None] | None = None
         self._is_lost = False
-        #: Data that arrived before the ends were joined.
+        #: Data received before the two connections were joined.
         self._early: list[bytes] = []
         self._arrival: asyncio.Future[None] | None = None
 
-    # --- before it is joined ----------------------------------------------------------------------
+    # --- before joining ---------------------------------------------------------------------------
 
     async def read(self) -> bytes:
-        """Wait for data, and return it.
+        """Wait for data to arrive and return it.
 
         Raises:
-            ConnectionError: the connection has ended.
+            ConnectionError: the connection was closed.
         """
         if not self._early and not self._is_lost:
             self._arrival = asyncio.get_running_loop().create_future()
@@ -47,7 +51,7 @@ class PipedEnd(asyncio.Protocol):
             await self._arrival
             self._arrival = None
         if not self._early:
-            raise ConnectionResetError("the connection has ended")
+            raise ConnectionResetError("the connection was closed")
         data, self._early = b"".join(self._early), []
         return data
 
@@ -55,7 +59,7 @@ class PipedEnd(asyncio.Protocol):
         """Return the next line. Any data after it is kept for forwarding to the other end.
 
         Raises:
-            ConnectionError: the connection has ended.
+            ConnectionError: the connection was closed.
             ValueError: the line is longer than ``bytes_max``.
         """
         data = b""
@@ -63,13 +67,13 @@ class PipedEnd(asyncio.Protocol):
             data += await self.read()
         line, _, rest = data.partition(b"\n")
         if len(line) > bytes_max:
-            raise ValueError(f"its first line is longer than {bytes_max} bytes")
+            raise ValueError(f"the first line is longer than {bytes_max} bytes")
         if rest:
             self._early.insert(0, rest)
         return line
 
     def join(self, other: PipedEnd) -> None:
-        """Join two ends, and start forwarding data between them."""
+        """Join this end to ``other`` and start forwarding data between them."""
         for end, far in ((self, other), (other, self)):
             end.other = far
         for end in (self, other):
@@ -89,13 +93,13 @@ class PipedEnd(asyncio.Protocol):
     # --- asyncio.Protocol -------------------------------------------------------------------------
 
     def connection_made(self, transport: asyncio.BaseTransport) -> None:
-        """Store the transport, without reading from it yet."""
+        """Store the transport, but do not start reading from it yet."""
         self.transport = cast(asyncio.Transport, transport)
         self.transport.set_write_buffer_limits(high=_WRITE_BUFFER_BYTES)
         self.transport.pause_reading()
 
     def data_received(self, data: bytes) -> None:
-        """Forward the data to the other end, or buffer it until the ends are joined."""
+        """Forward data to the other connection, or buffer it if the two have not been joined yet."""
         if self.other is None:
             self._early.append(data)
             if not self.transport.is_closing():
@@ -111,7 +115,7 @@ class PipedEnd(asyncio.Protocol):
             self.transport.write(data)
 
     def eof_received(self) -> bool:
-        """Close the connection, because neither TLS nor ZeroMQ supports a half-closed one."""
+        """Close the connection on EOF, because neither TLS nor ZeroMQ supports half-closed connections."""
         return False
 
     def pause_writing(self) -> None:
@@ -137,10 +141,10 @@ class PipedEnd(asyncio.Protocol):
         if self._arrival is not None and not self._arrival.done():
             self._arrival.set_result(None)
 
-    # --- the end ----------------------------------------------------------------------------------
+    # --- closing ----------------------------------------------------------------------------------
 
     def finish(self) -> None:
-        """Close once the buffered data is sent, or abort if sending takes too long."""
+        """Flush any buffered data and close the connection. Abort it if flushing takes too long."""
         if self._is_lost or self.transport.is_closing():
             return
         self.is_finishing = True

@@ -4,13 +4,14 @@
 - For https URLs, outgoing connections use SOCKS5 to reach the node's tunnel (`PeerTunnel`), which connects with
   TLS. The tunnel forwards incoming TLS traffic to a socket in the runtime directory.
 
-ZeroMQ supports SOCKS5 itself, so every connection names its own destination and has its own TLS session, and ZeroMQ
-still handles reconnects. It requests the name ``<key>.<channel>.<host>``. The key prevents other users of the
-machine from connecting to members with this member's certificate.
+Because ZeroMQ has built-in SOCKS5 support, each connection specifies its own destination and gets its own TLS session,
+while ZeroMQ still handles reconnection. The host name in the SOCKS5 request has the form ``<key>.<channel>.<host>``.
+The key prevents other local users from using the tunnel to connect to peers with this member's certificate.
 
 Invariants
     - A connection to an https URL is always encrypted.
-    - ZeroMQ is given addresses, never host names, because a lookup would block the thread of all connections.
+    - ZeroMQ is always given IP addresses instead of host names, because a DNS lookup would block the I/O thread that
+      all connections share.
 """
 
 from __future__ import annotations
@@ -35,19 +36,20 @@ from zetcd.runtime.listening import listening_endpoint
 from zetcd.runtime.peers.times import PeerTimes
 from zetcd.runtime.sockets.binding import bind
 
-#: Longest name that a SOCKS5 request holds.
+#: The maximum length of a host name in a SOCKS5 request.
 _NAME_BYTES_MAX: Final = 255
-#: The maximum number of URLs used for one member. A limit is needed because anybody can send a list of URLs.
+#: The maximum number of URLs to use per member. The limit is necessary because URL lists can come from untrusted
+#: senders.
 _URLS_MAX: Final = 8
 _DEFAULT_TIMES: Final = PeerTimes()
 
 
 class Channel(Enum):
-    """The purpose of a connection between members, from which its ALPN protocol name is derived."""
+    """The purpose of a peer connection. It determines the connection's ALPN protocol name."""
 
     RAFT = "raft"
     SNAPSHOT = "snapshot"
-    #: An unencrypted connection to a member without TLS, from a socket that also reaches members with TLS.
+    #: An unencrypted connection to a non-TLS member, made from a socket that is also used for TLS members.
     CLEAR = "clear"
 
     @property
@@ -56,12 +58,12 @@ class Channel(Enum):
         return f"zetcd-{self.value}"
 
 
-#: The channels that TLS carries.
+#: The channels that are carried over TLS.
 SECURE_CHANNELS: Final = (Channel.RAFT, Channel.SNAPSHOT)
 
 
 class Destination(NamedTuple):
-    """The destination that a connection requests from the tunnel."""
+    """The destination that the tunnel is asked to connect to."""
 
     channel: Channel
     host: str
@@ -69,13 +71,13 @@ class Destination(NamedTuple):
 
 
 def inbound_path(runtime_dir: str, channel: Channel) -> str:
-    """Return the path of the socket to which the tunnel delivers a channel's incoming traffic."""
+    """Return the path of the Unix socket that receives a channel's incoming traffic from the tunnel."""
     return f"{runtime_dir}/peers-{channel.value}"
 
 
 @dataclass(frozen=True, slots=True)
 class PeerRoutes:
-    """The routes of this node's incoming and outgoing peer connections."""
+    """Determines how this node's incoming and outgoing peer connections are routed."""
 
     tunnel: PeerTunnel | None = None
     runtime_dir: str = ""
@@ -83,11 +85,11 @@ class PeerRoutes:
 
     @classmethod
     def of(cls, config: Config) -> PeerRoutes:
-        """Return the routes of a node."""
+        """Build the routes from a node's configuration."""
         return cls(config.peer_tunnel, config.pipe_dir(), PeerTimes.of(config))
 
     def limit_waits(self, socket: zmq.Socket[bytes]) -> None:
-        """Configure a socket to drop stalled connections, but keep those that are merely slow."""
+        """Configure a socket to drop stalled connections while tolerating slow ones."""
         stall_ms = int(self.times.stall * 1000)
         socket.setsockopt(zmq.CONNECT_TIMEOUT, int(self.times.dial * 1000))
         socket.setsockopt(zmq.HANDSHAKE_IVL, 2 * stall_ms)
@@ -95,16 +97,17 @@ class PeerRoutes:
         socket.setsockopt(zmq.TCP_KEEPALIVE_IDLE, IDLE_SECONDS)
         socket.setsockopt(zmq.TCP_KEEPALIVE_INTVL, IDLE_SECONDS)
         socket.setsockopt(zmq.TCP_KEEPALIVE_CNT, PROBES)
-        # The tunnel monitors its own connections, and its back-pressure on a slow link is not a stall.
+        # Skip this timeout when using the tunnel. The tunnel monitors its own connections, and the back-pressure it
+        # applies on a slow link must not be mistaken for a stall.
         if self.tunnel is None:
             socket.setsockopt(zmq.TCP_MAXRT, stall_ms)
 
     def bind(self, socket: zmq.Socket[bytes], urls: Sequence[str], channel: Channel) -> None:
-        """Bind ``listen-peer-urls``. All TLS URLs share one socket in the runtime directory.
+        """Bind a socket to ``listen-peer-urls``. All TLS URLs share one Unix socket in the runtime directory.
 
         Raises:
-            PortInUse: another process listens there.
-            zmq.ZMQError: this machine cannot listen there at all.
+            PortInUse: another process is already listening on one of the URLs.
+            zmq.ZMQError: one of the URLs cannot be bound on this machine.
         """
         for url in urls:
             if not is_secure(url):
@@ -114,7 +117,7 @@ class PeerRoutes:
             bind_endpoint(socket, f"ipc://{path}", path)
 
     def connect(self, socket: zmq.Socket[bytes], urls: Sequence[str]) -> None:
-        """Connect a socket to a member's first URL, preferring those with TLS.
+        """Connect a socket to a member's first usable URL, preferring TLS URLs.
 
         No connection is made if the member requires TLS and this node has no tunnel, or if the URL has an unresolved
         host name.
@@ -134,21 +137,25 @@ class PeerRoutes:
         """Connect a socket that is reused for different members, and return the endpoint.
 
         Raises:
-            ValueError: the URL is invalid, has a host name, or requires TLS while this node has no tunnel.
+            ValueError: the URL is invalid, contains an unresolved host name, or requires TLS on a node that has no
+                tunnel.
         """
         if self.tunnel is None and not is_secure(url):
             return connect_endpoint(socket, peer_endpoint(url))
-        # A socket's proxy cannot be unset, so unencrypted connections use the tunnel too.
+        # The proxy option cannot be removed from a socket once it is set, so unencrypted connections also go through
+        # the tunnel.
         return self._enter(socket, url, channel if is_secure(url) else Channel.CLEAR)
 
     def usable(self, urls: Sequence[str]) -> tuple[str, ...]:
-        """Return the URLs at which to reach a member. There is no fallback from TLS to an unencrypted URL."""
+        """Return the URLs to use for connecting to a member. There is no fallback from TLS to plaintext."""
         fitting = [url for url in urls if is_secure(url) == (self.tunnel is not None)]
         return tuple(dict.fromkeys(fitting or list(urls)))[:_URLS_MAX]
 
     def _enter(self, socket: zmq.Socket[bytes], url: str, channel: Channel) -> str:
         if self.tunnel is None:
-            raise ValueError("the peer uses TLS, but this member has no peer-transport-security")
+            raise ValueError(
+                "the peer uses TLS, but peer-transport-security is not configured on this member"
+            )
         address = parse_url(url, PEER_SCHEMES)
         name = _name_of(self.tunnel.key, channel, address.host)
         socket.setsockopt_string(zmq.SOCKS_PROXY, f"127.0.0.1:{self.tunnel.port}")
@@ -157,7 +164,7 @@ class PeerRoutes:
         return endpoint
 
 
-#: Routes without a tunnel: every member is reached at its URL.
+#: Routes that connect directly to each member's URL, without a tunnel.
 DIRECT: Final = PeerRoutes()
 
 
@@ -174,7 +181,7 @@ def _set_family(socket: zmq.Socket[bytes], endpoint: str) -> None:
 
 
 def bind_endpoint(socket: zmq.Socket[bytes], endpoint: str, shown: str) -> None:
-    """Bind a socket, and close it if that fails. Raises the same errors as `PeerRoutes.bind`."""
+    """Bind a socket, closing it on failure. Raise the same errors as `PeerRoutes.bind`."""
     endpoint = listening_endpoint(endpoint)
     _set_family(socket, endpoint)
     try:
@@ -192,25 +199,25 @@ def _name_of(key: str, channel: Channel, host: str) -> str:
     Raises:
         ValueError: the host name is too long.
     """
-    # ZeroMQ ends a host name at a colon, so the colons of an IPv6 address become underscores.
+    # ZeroMQ treats a colon as the end of the host name, so replace the colons in IPv6 addresses with underscores.
     name = f"{key}.{channel.value}.{host.replace(':', '_')}"
     if len(name.encode()) > _NAME_BYTES_MAX:
-        raise ValueError(f"the host {host} is too long")
+        raise ValueError(f"host name {host} is too long")
     return name
 
 
 def destination_of(name: str, port: int, key: str) -> Destination | None:
-    """Parse a SOCKS5 host name into a destination; return None if it lacks the right key.
+    """Parse a SOCKS5 host name into a destination. Return None if it does not contain the correct key.
 
     Raises:
-        ValueError: there is no such channel.
+        ValueError: the name specifies an unknown channel.
     """
     given, _, rest = name.partition(".")
     if not hmac.compare_digest(given.encode(), key.encode()):
         return None
     channel, _, host = rest.partition(".")
     address = host.replace("_", ":")
-    # If this is not an IPv6 address, it is a host name.
+    # If the value does not parse as an IPv6 address, treat it as a host name.
     with contextlib.suppress(ValueError):
         host = str(ipaddress.ip_address(address))
     return Destination(Channel(channel), host, port)

@@ -1,10 +1,11 @@
-"""Transfers snapshots over the members' peer ports, so that no other port has to be open.
+"""Transfers snapshots over the peer ports, so that no additional port needs to be opened.
 
     receiver's snapshot ──own socket──► sender's raft ──► sender's snapshot
     receiver's snapshot ◄── receiver's raft ◄──own socket── sender's snapshot
 
-Each direction has its own connection, so chunks never delay heartbeats. A frame holds the fetcher's attempt number and
-an encoded message. Frames from an earlier attempt are dropped, as if their connection had closed.
+Each direction uses a dedicated connection, so snapshot chunks never delay heartbeats. A frame contains the fetcher's
+attempt number followed by an encoded message. Frames from an earlier attempt are dropped, as if their connection had
+been closed.
 """
 
 from __future__ import annotations
@@ -32,13 +33,14 @@ from zetcd.runtime.peers.snapshot_socket import (
 _Body = SnapshotRequest | SnapshotChunk | SnapshotRefused
 _DECODER: Final = UnionDecoder(_Body)
 _TRY: Final = struct.Struct(">I")
-#: A receiver's id: its member id and attempt number. The routing ids that ZeroMQ generates are shorter.
+#: A receiver id consists of a member id and an attempt number. It cannot be confused with the routing ids that ZeroMQ
+#: generates, which are shorter.
 _RECEIVER: Final = struct.Struct(">QI")
-#: The queue limit of a connection. The receiver requests dropped frames again.
+#: The maximum number of queued frames per connection. If frames are dropped, the receiver requests them again.
 _FRAMES_MAX: Final = 64
-#: The limit on frames from the raft actor that are queued for the next turn.
+#: The maximum number of frames from the raft actor that can be queued for the next event loop iteration.
 _ARRIVED_MAX: Final = 256
-#: The scheme of a URL that names a member instead of an address.
+#: The scheme for URLs that contain a member id instead of an address.
 _MEMBER_SCHEME: Final = "member://"
 
 
@@ -48,7 +50,7 @@ def names_member(url: str) -> bool:
 
 
 class SnapshotLanes:
-    """The snapshot actor's connections to other members' peer ports, which are opened on demand."""
+    """Manages the snapshot actor's connections to other members' peer ports, opening them on demand."""
 
     def __init__(
         self,
@@ -58,7 +60,7 @@ class SnapshotLanes:
         node_id: NodeID,
         routes: PeerRoutes = DIRECT,
     ) -> None:
-        """Start without peers. The raft actor reports their addresses later."""
+        """Start with no known peers. The raft actor provides their addresses later."""
         self._context = context
         self._cluster_id = cluster_id
         self.node_id = node_id
@@ -67,19 +69,19 @@ class SnapshotLanes:
         self._lanes: dict[NodeID, zmq.Socket[bytes]] = {}
         #: The attempt number of each member's latest request.
         self._tries: dict[NodeID, int] = {}
-        #: The frames that have arrived, queued separately for the listener and the fetcher.
+        #: Incoming frames, queued separately for the listener (requests) and the fetcher (responses).
         self.asked: deque[Asked] = deque(maxlen=_ARRIVED_MAX)
         self.answers: deque[tuple[int, SnapshotAnswer]] = deque(maxlen=_ARRIVED_MAX)
 
     def set_members(self, table: MemberTable) -> None:
-        """Update the members' addresses, and close connections to outdated ones."""
+        """Update the member addresses, and close any connections to addresses that are no longer current."""
         urls = {each.id: each.peer_urls for each in table.members if each.peer_urls}
         for member in [each for each in self._lanes if urls.get(each) != self._urls.get(each)]:
             self.disconnect(member)
         self._urls = urls
 
     def arrived(self, frame: SnapshotFrame) -> None:
-        """Queue a frame that arrived at the peer port. A malformed frame is dropped, and requested again later."""
+        """Queue a frame received on the peer port. Malformed frames are dropped and requested again later."""
         if len(frame.body) < _TRY.size:
             return
         (number,) = _TRY.unpack_from(frame.body)
@@ -94,13 +96,16 @@ class SnapshotLanes:
             self.answers.append((number, message))
 
     def _note_try(self, member: NodeID, number: int) -> None:
-        """Answer a new attempt on a new connection, because the old one may be dead or full of useless chunks."""
+        """Reset the connection to a member when it starts a new transfer attempt.
+
+        The old connection may be dead or clogged with chunks that are no longer needed.
+        """
         if member in self._urls and self._tries.get(member) != number:
             self._tries[member] = number
             self.disconnect(member)
 
     def send(self, to: NodeID, number: int, message: _Body) -> bool:
-        """Send without waiting; return False if the address is unknown or the queue is full."""
+        """Send a message without blocking. Return False if the address is unknown or the queue is full."""
         lane = self._lanes.get(to)
         if lane is None:
             urls = self._urls.get(to)
@@ -130,16 +135,16 @@ class SnapshotLanes:
             lane.close(0)
 
     def close(self) -> None:
-        """End every connection."""
+        """Close all connections."""
         for member in tuple(self._lanes):
             self.disconnect(member)
 
 
 class LaneListener:
-    """The sending side of transfers, which accepts requests on the peer port and on a separate port.
+    """The sending side of snapshot transfers. It accepts requests on both the peer port and a dedicated port.
 
-    The separate port serves members of earlier versions, which use only the first URL. If the user has configured
-    that port, all members use it.
+    The dedicated snapshot port exists for older members, which use only the first snapshot URL. If the port is
+    configured explicitly, all members use it.
     """
 
     def __init__(
@@ -173,14 +178,14 @@ class LaneListener:
 
 
 class LaneFetcher:
-    """The receiving side of transfers, which fetches from a member's peer port or from its snapshot port."""
+    """The receiving side of snapshot transfers. It fetches from a member's peer port or snapshot port."""
 
     def __init__(self, lanes: SnapshotLanes, others: SnapshotFetcher) -> None:
         self._lanes = lanes
         self._others = others
         #: The member to fetch from, or 0 when fetching from a URL.
         self._member: NodeID = 0
-        # Start at a random number, so that answers to an earlier process are ignored.
+        # Start with a random attempt number so that responses meant for a previous process are ignored.
         self._number = secrets.randbits(31)
 
     def connect(self, url: str) -> None:

@@ -1,7 +1,7 @@
-"""The connection that carries checkpoints between members, separately from Raft messages.
+"""Provides the sockets that transfer checkpoints between members, separately from Raft messages.
 
-Each frame is one encoded message from `zetcd.messages.snapshot`, without a header. Malformed frames are dropped, and
-the requester then retries or gives up. No function here blocks.
+Each frame is a single encoded message from `zetcd.messages.snapshot`, with no header. Malformed frames are dropped,
+leaving the requester to retry or give up. None of the functions in this module block.
 """
 
 from __future__ import annotations
@@ -17,11 +17,11 @@ from zetcd.messages.snapshot import SnapshotChunk, SnapshotRefused, SnapshotRequ
 from zetcd.runtime.peers.routes import DIRECT, Channel, PeerRoutes, bind_endpoint
 from zetcd.runtime.sockets.pyzmq_calls import has_input
 
-#: The size limit of a request. Requests hold only a few numbers.
+#: The maximum request size. It is small because requests contain only a few numbers.
 _REQUEST_BYTES_MAX: Final = 1024
-#: Overhead of a chunk message, in addition to its data.
+#: The maximum size of a chunk message, excluding its payload.
 _CHUNK_OVERHEAD_BYTES: Final = 1024
-#: The queue limit in each direction. It is larger than a receiver's request window.
+#: The maximum number of queued frames in each direction. This is larger than a receiver's request window.
 _FRAMES_MAX: Final = 256
 
 
@@ -32,9 +32,9 @@ _ANSWERS: Final = UnionDecoder(SnapshotAnswer)
 
 
 class Asked(NamedTuple):
-    """A request and who sent it."""
+    """A snapshot request, together with the id of the requester."""
 
-    #: Routing id of the connection.
+    #: The routing id of the requester's connection.
     receiver: bytes
     request: SnapshotRequest
 
@@ -44,15 +44,15 @@ class SnapshotListener(Protocol):
 
     @property
     def urls(self) -> tuple[str, ...]:
-        """The URLs that the socket listens on, including any ports that the system chose."""
+        """The URLs that the socket is listening on, including any ports assigned by the operating system."""
         ...
 
     def receive(self, limit: int) -> list[Asked]:
-        """Return at most ``limit`` requests without waiting."""
+        """Return up to ``limit`` requests without blocking."""
         ...
 
     def send(self, receiver: bytes, answer: SnapshotAnswer) -> bool:
-        """Send without waiting. Return False if the receiver has disconnected or is not reading."""
+        """Send a response without blocking. Return False if the receiver has disconnected or is not reading."""
         ...
 
     def close(self) -> None:
@@ -61,18 +61,18 @@ class SnapshotListener(Protocol):
 
 
 class SnapshotFetcher(Protocol):
-    """The receiving side of snapshot transfers, which uses one connection at a time."""
+    """The receiving side of snapshot transfers. It uses one connection at a time."""
 
     def connect(self, url: str) -> None:
-        """Drop the current connection and the frames in flight on it, and open a new one."""
+        """Connect to ``url``, dropping the current connection and any frames in flight on it."""
         ...
 
     def send(self, request: SnapshotRequest) -> bool:
-        """Send without waiting. Return False if the queue is full or there is no connection."""
+        """Send a request without blocking. Return False if the queue is full or there is no connection."""
         ...
 
     def receive(self, limit: int) -> list[SnapshotAnswer]:
-        """Return at most ``limit`` answers without waiting."""
+        """Return up to ``limit`` responses without blocking."""
         ...
 
     def close(self) -> None:
@@ -81,7 +81,7 @@ class SnapshotFetcher(Protocol):
 
 
 class ZmqSnapshotListener:
-    """A ROUTER socket that assigns the routing ids, so that no receiver can take another's responses."""
+    """A ROUTER socket that assigns routing ids itself, so that one receiver cannot get another's responses."""
 
     def __init__(
         self,
@@ -89,11 +89,11 @@ class ZmqSnapshotListener:
         listen_urls: Sequence[str],
         routes: PeerRoutes = DIRECT,
     ) -> None:
-        """Bind ``listen_urls``; port 0 lets the system choose.
+        """Bind to ``listen_urls``. If a URL specifies port 0, the operating system picks a free port.
 
         Raises:
-            PortInUse: another process listens on one of them.
-            zmq.ZMQError: this machine cannot listen there at all.
+            PortInUse: another process is already listening on one of the URLs.
+            zmq.ZMQError: one of the URLs cannot be bound on this machine.
         """
         self._socket = context.socket(zmq.ROUTER)
         self._socket.setsockopt(zmq.ROUTER_MANDATORY, 1)
@@ -105,7 +105,7 @@ class ZmqSnapshotListener:
         self.listen(listen_urls)
 
     def listen(self, listen_urls: Sequence[str]) -> None:
-        """Listen on these URLs instead of the current ones. Raises the same errors as the constructor."""
+        """Rebind the socket to the given URLs. Raise the same errors as the constructor."""
         while self._urls:
             self._socket.unbind(self._urls.pop())
         for url in listen_urls:
@@ -151,7 +151,7 @@ class ZmqSnapshotListener:
 
 
 class ZmqSnapshotFetcher:
-    """A DEALER socket that reconnects for each attempt."""
+    """A DEALER socket that opens a new connection for each transfer attempt."""
 
     def __init__(
         self,
@@ -163,7 +163,7 @@ class ZmqSnapshotFetcher:
         self._endpoint = ""
         self._routes = routes
         self._socket = context.socket(zmq.DEALER)
-        # Requests are queued on their connection, so `connect` discards them along with it.
+        # Requests are queued per connection, so any pending ones are discarded when `connect` replaces the connection.
         self._socket.setsockopt(zmq.MAXMSGSIZE, chunk_bytes_max + _CHUNK_OVERHEAD_BYTES)
         routes.limit_waits(self._socket)
         self._socket.setsockopt(zmq.RECONNECT_IVL, 100)
@@ -181,7 +181,8 @@ class ZmqSnapshotFetcher:
         try:
             self._endpoint = self._routes.connect_anywhere(self._socket, url, Channel.SNAPSHOT)
         except ValueError as error:
-            # The receiver gets no data, and reports the failure itself after some retries.
+            # Logging is enough here. The receiver will get no data and will report the failure itself after a few
+            # retries.
             structlog.get_logger().warning("cannot fetch a snapshot", url=url, error=str(error))
 
     def _disconnect(self) -> None:
@@ -211,7 +212,7 @@ class ZmqSnapshotFetcher:
         return answers
 
     def close(self) -> None:
-        """Drop the connection; the socket itself lives as long as the process's context."""
+        """Drop the connection. The socket itself remains open for the lifetime of the ZeroMQ context."""
         self._disconnect()
 
     def destroy(self) -> None:

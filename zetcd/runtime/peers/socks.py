@@ -1,6 +1,7 @@
-"""The server side of the SOCKS5 handshake (RFC 1928), as far as ZeroMQ uses it. This module does no I/O.
+"""Implements the server side of the subset of SOCKS5 (RFC 1928) that ZeroMQ uses.
 
-Only CONNECT without authentication is supported. The caller passes in received bytes, and sends the returned ones.
+Only CONNECT requests without authentication are supported. This module performs no I/O, so the caller must pass in
+received data and send the returned replies.
 """
 
 from __future__ import annotations
@@ -27,12 +28,12 @@ class SocksTarget(NamedTuple):
 
 
 def reply(code: int) -> bytes:
-    """Return the answer to a request."""
+    """Build a SOCKS5 reply with the given code."""
     return bytes((_VERSION, code, 0, 1, 0, 0, 0, 0, 0, 0))
 
 
 class SocksRequest:
-    """Parses the SOCKS5 handshake of one connection."""
+    """Parses the SOCKS5 handshake for a single connection."""
 
     def __init__(self) -> None:
         self._buffer = b""
@@ -43,7 +44,7 @@ class SocksRequest:
         """Parse received bytes, and return the bytes to send. `target` is set once the request is complete.
 
         Raises:
-            ValueError: the bytes are not a request that ZeroMQ would send.
+            ValueError: the data is not a SOCKS5 request of the kind that ZeroMQ sends.
         """
         self._buffer += data
         if not self._is_greeted:
@@ -58,7 +59,7 @@ class SocksRequest:
             return b""
         end = 2 + self._buffer[1]
         if _NO_AUTHENTICATION not in self._buffer[2:end]:
-            raise ValueError("wants to be authenticated")
+            raise ValueError("requires authentication")
         self._buffer = self._buffer[end:]
         self._is_greeted = True
         return bytes((_VERSION, _NO_AUTHENTICATION))
@@ -68,12 +69,12 @@ class SocksRequest:
         if len(data) < 5:
             return
         if data[0] != _VERSION or data[1] != _CONNECT:
-            raise ValueError("asks for something other than a connection")
+            raise ValueError("uses a command other than CONNECT")
         kind = data[3]
         begin = 5 if kind == _DOMAIN_NAME else 4
         length = data[4] if kind == _DOMAIN_NAME else _ADDRESS_BYTES.get(kind)
         if length is None:
-            raise ValueError(f"has an address of kind {kind}")
+            raise ValueError(f"uses unsupported address type {kind}")
         end = begin + length
         if len(data) < end + 2:
             return

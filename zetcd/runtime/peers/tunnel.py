@@ -1,7 +1,9 @@
-"""Creates the tunnel's socket before any process is forked, and can run a relay in a thread.
+"""Creates the TLS tunnel's listening socket before any process is forked.
 
-The socket stays open for as long as the supervisor runs. While the peer-tls actor restarts, the other actors'
-connections wait in the accept queue, and no other process can take the port.
+This module can also run the tunnel's relay in a thread.
+
+The tunnel's socket remains open for the lifetime of the supervisor. While the peer-tls actor is restarting, connections
+from other actors wait in the accept queue, and no other process can claim the port.
 """
 
 from __future__ import annotations
@@ -27,7 +29,7 @@ _BACKLOG: Final = 128
 
 @contextlib.contextmanager
 def with_tunnel(config: Config) -> Iterator[Config]:
-    """Yield the configuration, with a tunnel if one is needed to reach other members.
+    """Yield the configuration, adding a tunnel to it if the node uses TLS for peer connections.
 
     Raises:
         OSError: there is no loopback interface.
@@ -50,8 +52,8 @@ def carry_in_thread(config: Config) -> None:
     """Start a relay in a thread, for a short-lived process that has no peer-tls actor.
 
     Raises:
-        OSError: a certificate cannot be used.
-        PortInUse: another process listens there.
+        OSError: a certificate is unreadable or invalid.
+        PortInUse: another process is already listening on a peer port.
     """
     relay = PeerRelay(config)
 

@@ -1,5 +1,5 @@
-"""Starts, configures and measures a member's processes, and handles their signals.
+"""Starts, configures and monitors a member's processes, and handles their signals.
 
-A dedicated process (`spawner`) forks the actors on request, so that no process with threads ever forks. Only Linux
-is supported.
+Actors are forked on request by a dedicated process (`spawner`), so that a multithreaded process never has to fork. Only
+Linux is supported.
 """

@@ -1,4 +1,4 @@
-"""Keeps process memory out of core files, because it holds passwords, tokens and keys."""
+"""Keeps process memory out of core dumps, because it contains passwords, tokens and keys."""
 
 from __future__ import annotations
 
@@ -10,7 +10,8 @@ from pathlib import Path
 def forbid_core_files() -> None:
     """Prevent this process and its children from dumping their memory when they crash.
 
-    The kernel ignores the size limit if it pipes core files to a program, but the dump filter still applies (core(5)).
+    The kernel ignores the core size limit when it pipes core dumps to a program, so the dump filter is cleared as well.
+    See core(5).
     """
     with contextlib.suppress(OSError, ValueError):
         resource.setrlimit(resource.RLIMIT_CORE, (0, resource.getrlimit(resource.RLIMIT_CORE)[1]))

@@ -1,6 +1,6 @@
-"""Measures the free memory of the machine and of this process's cgroups.
+"""Measures how much memory is available on the machine and within this process's cgroups.
 
-The page cache counts as free, because the kernel reclaims it. Files on a tmpfs do not.
+The page cache counts as free memory because the kernel can reclaim it. Files on tmpfs count as used memory.
 """
 
 from __future__ import annotations
@@ -11,7 +11,7 @@ from typing import Final, NamedTuple
 
 
 class _Names(NamedTuple):
-    """The files that hold a cgroup's limits, and the fields of its ``memory.stat``."""
+    """The names of the memory limit files and ``memory.stat`` fields for one cgroup version."""
 
     limits: tuple[str, ...]
     private: tuple[str, ...]
@@ -22,12 +22,12 @@ _V1: Final = _Names(("memory.limit_in_bytes",), ("total_rss",), "total_shmem")
 _V2: Final = _Names(
     ("memory.max", "memory.high"), ("anon", "sock", "pagetables", "slab_unreclaimable"), "shmem"
 )
-#: cgroup v1 writes "no limit" as a number above this one.
+#: cgroup v1 represents "no limit" as a value greater than this.
 _LIMIT_MAX: Final = 1 << 60
 
 
 class Memory:
-    """The memory limits of this process. They are read on every call, because a pod can be resized."""
+    """Reads this process's memory limits. They are not cached, because a pod can be resized while running."""
 
     def __init__(self, cgroups: Path = Path("/sys/fs/cgroup"), proc: Path = Path("/proc")) -> None:
         """Find this process's cgroup and its ancestors. In a container, the container's cgroup is the root."""
@@ -43,17 +43,21 @@ class Memory:
             self._groups += [(each, names) for each in levels if _text(each / names.limits[0])]
 
     def is_limited(self) -> bool:
-        """Return whether a cgroup sets a limit."""
+        """Return whether any of the process's cgroups has a memory limit."""
         return any(_limit(group, names) < _LIMIT_MAX for group, names in self._groups)
 
     def free_bytes(self, own_bytes: int) -> int:
-        """Return the free memory under the tightest limit, counting the caller's ``own_bytes`` on tmpfs as free."""
+        """Return the amount of memory available under the most restrictive limit.
+
+        ``own_bytes`` is the size of the caller's own tmpfs files, which are counted as available.
+        """
         free = 1024 * _field(_text(self._meminfo), "MemAvailable:") + own_bytes
         for group, names in self._groups:
             if (limit := _limit(group, names)) < _LIMIT_MAX:
                 stat = _text(group / "memory.stat")
                 private = sum(_field(stat, each) for each in names.private)
-                # After a container restarts, its tmpfs files are charged to a cgroup that is not visible inside it.
+                # After a container restarts, its existing tmpfs files are charged to a cgroup that is not visible from
+                # inside the container.
                 shared = max(0, _field(stat, names.shared) - own_bytes)
                 free = min(free, limit - private - shared)
         return free
@@ -65,7 +69,7 @@ def _limit(group: Path, names: _Names) -> int:
 
 
 def _field(text: str, name: str) -> int:
-    """Return the number after ``name`` at the start of a line; 0 if there is no such line."""
+    """Return the number on the line that starts with ``name``, or 0 if there is no such line."""
     words = f"\n{text}".partition(f"\n{name} ")[2].split(None, 1)
     return int(words[0]) if words else 0
 

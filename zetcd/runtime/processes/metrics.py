@@ -1,4 +1,4 @@
-"""Reads a process's CPU time, memory, descriptors and threads from the kernel."""
+"""Reads a process's CPU time, memory usage, file descriptor count and thread count from the kernel."""
 
 from __future__ import annotations
 
@@ -10,31 +10,33 @@ from typing import Final, NamedTuple
 
 from zetcd.common.process_list import stat_fields
 
-#: Field positions in `stat_fields`. psutil is avoided because it reads /proc/stat, which hardened systemd units hide.
+#: Indexes into the result of `stat_fields`. psutil is not used because it reads /proc/stat, which is hidden in hardened
+#: systemd units.
 _CPU_TICKS: Final = slice(11, 13)
 _THREADS: Final = 17
 _TICKS_PER_SECOND: Final = os.sysconf("SC_CLK_TCK")
-#: The shortest interval for which a CPU percentage is meaningful.
+#: The shortest sampling interval that gives a meaningful CPU percentage.
 _PERCENT_SECONDS_MIN: Final = 0.4
-#: The minimum interval between memory measurements. Each one makes the kernel visit every page of the process.
+#: The minimum interval between memory measurements. They are expensive because the kernel has to walk all of the
+#: process's pages.
 _MEMORY_SECONDS: Final = 30.0
 
 
 class ProcessMetrics(NamedTuple):
-    """Metrics of one process."""
+    """Resource usage metrics for a single process."""
 
-    #: CPU use between the last two samples, as a percentage of one core.
+    #: CPU usage between the last two samples, as a percentage of one core.
     cpu_percent: float = 0.0
     cpu_seconds: float = 0.0
     rss_bytes: int = 0
-    #: The proportional set size: a shared page is divided among the processes that share it.
+    #: The proportional set size (PSS), in which each shared page is split among the processes that share it.
     memory_bytes: int = 0
     fds: int = 0
     threads: int = 0
 
 
 class ProcessSampler:
-    """Periodically samples the metrics of one process."""
+    """Periodically samples a process's resource usage."""
 
     def __init__(self, pid: int, now: float) -> None:
         """Monitor the process ``pid``, which started at the monotonic time ``now``."""
@@ -44,7 +46,7 @@ class ProcessSampler:
         self._memory_at = float("-inf")
 
     def sample_cpu(self, now: float) -> None:
-        """Start a new interval for the CPU percentage. This is much cheaper than `sample`."""
+        """Update only the CPU metrics and start a new sampling interval. This is much cheaper than `sample`."""
         seconds = now - self._cpu_at
         if seconds < _PERCENT_SECONDS_MIN:
             return
@@ -55,7 +57,10 @@ class ProcessSampler:
             self._cpu_at = now
 
     def sample(self, now: float) -> ProcessMetrics:
-        """Return the current metrics, or the previous ones if the process is gone or was sampled too recently."""
+        """Sample the process and return its metrics.
+
+        If the process has exited or was sampled too recently, return the previous values instead.
+        """
         if now - self._sampled_at < _PERCENT_SECONDS_MIN:
             return self._metrics
         self.sample_cpu(now)
@@ -72,7 +77,7 @@ class ProcessSampler:
         return self._metrics
 
     def _memory_bytes(self, now: float, rss_bytes: int) -> int:
-        """Return the proportional set size, or the resident size if the kernel does not report it."""
+        """Return the proportional set size if it is available, or the resident set size otherwise."""
         if now < self._memory_at + _MEMORY_SECONDS:
             return self._metrics.memory_bytes
         self._memory_at = now

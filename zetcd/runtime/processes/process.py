@@ -1,6 +1,6 @@
-"""Sets up a process: its name, its priority, its limits, and its exit when the parent dies.
+"""Sets a process's name, priority and resource limits, and makes it exit when its parent dies.
 
-This module supports only Linux. A failure to set the name must not end the process.
+This module supports only Linux. Failing to set the process name must never be fatal.
 """
 
 from __future__ import annotations
@@ -24,10 +24,10 @@ _PR_SET_PDEATHSIG: Final = 1
 _PR_SET_NAME: Final = 15
 #: The kernel's length limit for a process name.
 _NAME_BYTES_MAX: Final = 15
-#: Position of starttime in /proc/self/stat, after the command's closing bracket.
+#: The index of the starttime field in /proc/self/stat, counting from the first field after the command name.
 _START_FIELD: Final = 19
 
-#: The states in /proc/<pid>/stat for a stopped, a zombie and a dead process.
+#: The state codes in /proc/<pid>/stat for stopped, zombie and dead processes.
 _STOPPED_STATES: Final = (b"T", b"Z", b"X")
 
 _SCHEDULING_CALLS: Final = """
@@ -42,7 +42,8 @@ def die_with_parent(parent_pid: int) -> None:
     """Make the kernel kill this process when its parent dies. Exit now if the parent is already dead.
 
     Args:
-        parent_pid: the parent's pid from before the fork, since the kernel does not report an earlier death.
+        parent_pid: the parent's pid, recorded before the fork. It is needed because the kernel sends no signal if the
+            parent died before this call.
     """
     _LIBC.prctl(_PR_SET_PDEATHSIG, signal.SIGKILL)
     if os.getppid() != parent_pid:
@@ -50,20 +51,20 @@ def die_with_parent(parent_pid: int) -> None:
 
 
 def set_process_name(name: str, arguments: str) -> None:
-    """Name this process for ``ps`` and ``top``.
+    """Set the process name shown by ``ps`` and ``top``.
 
     Args:
-        name: the short name; the kernel keeps 15 bytes.
-        arguments: shown as the command line, cut to the length of the original one.
+        name: the short process name. The kernel limits it to 15 bytes.
+        arguments: the command line to display. It is truncated to the length of the original command line.
     """
     _LIBC.prctl(_PR_SET_NAME, name.encode()[:_NAME_BYTES_MAX])
     show_command_line(arguments)
 
 
 def is_scheduling_forbidden() -> bool:
-    """Return whether a system call filter refuses the scheduling calls that libzmq and the actors make.
+    """Return whether a seccomp filter blocks the scheduling system calls used by libzmq and the actors.
 
-    The filter cannot be inspected, and may kill the caller, so the calls are tried in a child process.
+    The calls are tested in a child process, because the filter cannot be inspected and may kill the caller.
     """
     if b"Seccomp:\t2" not in Path("/proc/self/status").read_bytes():
         return False
@@ -72,7 +73,7 @@ def is_scheduling_forbidden() -> bool:
 
 
 def raise_priority(nice: int) -> None:
-    """Raise the priority of this thread and of those that it starts, if the operating system allows it."""
+    """Raise the priority of this thread and any threads it starts, if the operating system allows it."""
     try:
         os.nice(nice)
     except PermissionError:
@@ -80,10 +81,10 @@ def raise_priority(nice: int) -> None:
 
 
 def let_others_go_first() -> None:
-    """Stop this process from preempting others when it wakes up (SCHED_BATCH, sched(7)).
+    """Prevent this process from preempting others when it wakes up. See SCHED_BATCH in sched(7).
 
-    Threads started afterwards inherit the policy. A policy that an administrator has chosen for this process is left
-    alone.
+    Threads started later inherit the scheduling policy. If an administrator has already set a different policy for this
+    process, it is left unchanged.
     """
     with contextlib.suppress(OSError):
         if os.sched_getscheduler(0) == os.SCHED_OTHER:
@@ -91,15 +92,16 @@ def let_others_go_first() -> None:
 
 
 def reuse_large_buffers() -> None:
-    """Let glibc keep up to 8 MiB of freed memory, so that each large entry does not fault its pages in again.
+    """Make glibc retain up to 8 MiB of freed memory, to avoid new page faults for every large log entry.
 
-    Freeing one large block raises glibc's thresholds. Unlike ``mallopt``, that leaves them dynamic; see mallopt(3).
+    Allocating and freeing one large block is enough to raise glibc's malloc thresholds. Unlike calling ``mallopt``,
+    this does not disable their dynamic adjustment. See mallopt(3).
     """
     bytes(4 * 1024 * 1024)
 
 
 def trim_heap() -> None:
-    """Return freed memory to the operating system, if the C library supports that."""
+    """Release freed memory to the operating system, if the C library supports it."""
     with contextlib.suppress(AttributeError):
         _LIBC.malloc_trim(0)
 
@@ -107,8 +109,8 @@ def trim_heap() -> None:
 def raise_descriptor_limit() -> int:
     """Raise the limit on open files to the hard limit, for this process and its children.
 
-    Each client connection needs a descriptor, and the usual soft limit of 1024 is meant for programs that use select.
-    Go programs, including etcd, do the same.
+    Each client connection requires a file descriptor, and the usual soft limit of 1024 is intended for programs that
+    use select. Go programs, including etcd, raise the limit in the same way.
 
     Returns:
         The new limit.
@@ -122,9 +124,9 @@ def raise_descriptor_limit() -> int:
 
 
 def is_stopped(pid: int) -> bool:
-    """Return whether a process was stopped by a signal (SIGSTOP) or has exited, without blocking.
+    """Return whether a process has exited or been stopped by a signal (SIGSTOP). This does not block.
 
-    A process that waits for a disk, or is held by a debugger, does not count as stopped.
+    A process that is waiting for disk I/O or is paused in a debugger does not count as stopped.
     """
     try:
         return stat_fields(pid)[0] in _STOPPED_STATES
@@ -133,7 +135,10 @@ def is_stopped(pid: int) -> bool:
 
 
 def process_age_seconds() -> float:
-    """Return the seconds since this process was forked, to within 10 ms, or 0 if the kernel does not report it."""
+    """Return the number of seconds since this process was forked, accurate to 10 ms.
+
+    Return 0 if the kernel does not report the start time.
+    """
     try:
         started = int(stat_fields()[_START_FIELD]) / os.sysconf("SC_CLK_TCK")
     except (OSError, ValueError, IndexError):
@@ -142,6 +147,6 @@ def process_age_seconds() -> float:
 
 
 def sibling_command(name: str) -> str:
-    """Return the command that runs the program ``name`` from the same installation as this one."""
+    """Return the command for running ``name`` from the same installation as the current program."""
     sibling = Path(sys.argv[0]).with_name(name)
     return str(sibling) if "/" in sys.argv[0] and sibling.exists() else name

@@ -7,13 +7,13 @@ import socket
 
 
 def notify(address: str, state: str) -> None:
-    """Send ``state``, such as ``READY=1``, to the datagram socket at ``address``, unless the address is empty.
+    """Send a state such as ``READY=1`` to the datagram socket at ``address``, if an address is given.
 
     It is not an error if the service manager is not listening.
     """
     if not address:
         return
-    # "@" stands for the zero byte of an abstract socket.
+    # A leading "@" represents the null byte that starts an abstract socket address.
     target = "\0" + address[1:] if address.startswith("@") else address
     with (
         contextlib.suppress(OSError),

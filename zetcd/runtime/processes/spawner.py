@@ -1,20 +1,21 @@
-"""Forks the actors of a node quickly and safely, and reaps them.
+"""Forks a node's actor processes quickly and safely, and reaps them when they exit.
 
-A process with a ZeroMQ context must not fork, because the child would lack its threads and share its sockets. Before
-the supervisor creates its context, it therefore forks the *spawner*, a small process that has all modules imported and
-only forks on request. Restarting an actor then costs a fork, rather than starting an interpreter and importing modules.
+A process that has a ZeroMQ context must not fork, because the child would inherit the context's sockets but not its
+threads. The supervisor therefore forks the *spawner* before creating its own context. The spawner is a small process
+that has already imported all modules and does nothing but fork on request. Restarting an actor then takes only a fork,
+with no need to start an interpreter or import anything.
 
     supervisor ──SPAWN number name──► spawner ──fork──► actor
                ◄─FORKED number pid──
                ──KILL pid──────────►          ──SIGKILL─► actor
                ◄─EXITED pid code────          ◄─SIGCHLD──
 
-The messages use a sequenced-packet socket pair, so each one arrives complete and in order.
+The supervisor and the spawner communicate over a SOCK_SEQPACKET socket pair, so messages arrive intact and in order.
 
 Invariants
-    - An actor dies with the spawner and the spawner with the supervisor (PDEATHSIG; the parent is
-      checked again afterwards, because it may have died before). SIGKILL leaves no orphan.
-    - Only the spawner reaps, and only it signals its children, so a reused pid is never signalled.
+    - Actors die when the spawner dies, and the spawner dies when the supervisor dies, so even SIGKILL leaves no
+      orphans. Each child sets PDEATHSIG and then rechecks its parent, in case the parent had already died.
+    - Only the spawner reaps or signals its children, so a signal is never sent to a pid that has been reused.
     - A process's FORKED event always precedes its EXITED event.
 """
 
@@ -36,14 +37,14 @@ from typing import Final, NamedTuple, NoReturn
 
 from zetcd.runtime.processes.process import die_with_parent, set_process_name
 
-#: The function that runs in the forked process, and returns its exit code.
+#: A function that runs in a forked process and returns the exit code for that process.
 Work = Callable[[str, int], int]
 
 _REQUEST: Final = struct.Struct(">BI")
 _EVENT: Final = struct.Struct(">BIi")
 #: The maximum size of a request, which consists of a header and a name.
 _REQUEST_BYTES_MAX: Final = 256
-#: The exit code after an exception in the work function. Python uses the same code for uncaught exceptions.
+#: The exit code used when the work function raises an exception. It matches Python's exit code for uncaught exceptions.
 _EXIT_RAISED: Final = 1
 
 
@@ -53,16 +54,18 @@ class _RequestKind(IntEnum):
 
 
 class EventKind(IntEnum):
-    """The kinds of event that the spawner reports."""
+    """The types of events that the spawner reports."""
 
-    #: ``key`` is the number given to `Spawner.spawn`, and ``value`` is the pid, or 0 if the fork failed.
+    #: A fork was attempted. ``key`` is the number passed to `Spawner.spawn`. ``value`` is the new pid, or 0 if the fork
+    #: failed.
     FORKED = 0
-    #: ``key`` is the pid, and ``value`` is the exit code, or the negated number of the fatal signal.
+    #: A process exited. ``key`` is its pid. ``value`` is its exit code, or the negative signal number if it was killed
+    #: by a signal.
     EXITED = 1
 
 
 class SpawnerEvent(NamedTuple):
-    """The start or exit of a process."""
+    """A notification that a process has started or exited."""
 
     kind: EventKind
     key: int
@@ -70,24 +73,26 @@ class SpawnerEvent(NamedTuple):
 
 
 class SpawnerGone(Exception):
-    """Raised when the spawner has died, which also kills every process that it forked."""
+    """Raised when the spawner has died. All of the processes that it forked die with it."""
 
 
 class Spawner:
-    """The supervisor's connection to the spawner, which sends requests and reads events. It never waits."""
+    """The supervisor's non-blocking connection to the spawner, used for sending requests and reading events."""
 
     def __init__(self, pid: int, link: socket.socket) -> None:
-        """Talk to the spawner process ``pid`` over ``link``."""
+        """Wrap ``link``, a socket connected to the spawner process with the given ``pid``."""
         self.pid = pid
         self._link = link
 
     @classmethod
     def start(cls, work: Work, label: str = "") -> Spawner:
-        """Fork the spawner. Call it before any ZeroMQ context exists, with everything imported.
+        """Fork the spawner process.
+
+        Call this after importing all modules and before creating any ZeroMQ context.
 
         Args:
-            work: called in each forked process with the name and number of the request.
-            label: the prefix of the displayed process names.
+            work: the function to run in each forked process. It receives the name and number passed to `spawn`.
+            label: a prefix for the process names shown by ``ps``.
         """
         near, far = socket.socketpair(socket.AF_UNIX, socket.SOCK_SEQPACKET)
         # Exclude existing objects from garbage collection, so that their pages stay shared with the actors.
@@ -103,22 +108,28 @@ class Spawner:
         return cls(pid, near)
 
     def fileno(self) -> int:
-        """Return the descriptor that becomes readable when there are events."""
+        """Return a file descriptor that becomes readable when events are pending."""
         return self._link.fileno()
 
     def spawn(self, name: str, number: int) -> None:
-        """Request a process that runs the work function with ``name`` and ``number``. The reply is FORKED."""
+        """Ask the spawner to fork a process that runs the work function with ``name`` and ``number``.
+
+        The result is reported in a FORKED event.
+        """
         self._send(_RequestKind.SPAWN, number, name.encode())
 
     def kill(self, pid: int) -> None:
-        """Request a SIGKILL for a process, unless it has already exited. The reply is EXITED."""
+        """Ask the spawner to send SIGKILL to a process if it is still running.
+
+        The exit is reported in an EXITED event.
+        """
         self._send(_RequestKind.KILL, pid, b"")
 
     def events(self) -> list[SpawnerEvent]:
-        """Return the events since the last call, in order.
+        """Return the events received since the last call, in order.
 
         Raises:
-            SpawnerGone: after the last event, if the spawner is dead.
+            SpawnerGone: the spawner has died and all of its events have already been returned.
         """
         events: list[SpawnerEvent] = []
         while True:
@@ -129,15 +140,15 @@ class Spawner:
             except OSError as error:
                 raise SpawnerGone(str(error)) from error
             if not packet:
-                # Return the pending events first. The next call detects the spawner's death again.
+                # Return the pending events first. The next call will report that the spawner has died.
                 if events:
                     return events
-                raise SpawnerGone("its socket is closed")
+                raise SpawnerGone("the spawner's socket was closed")
             kind, key, value = _EVENT.unpack(packet)
             events.append(SpawnerEvent(EventKind(kind), key, value))
 
     def close(self) -> None:
-        """Immediately end the spawner and all of its children, and reap the spawner."""
+        """Kill the spawner and all of its children immediately, then reap the spawner."""
         self._link.close()
         with contextlib.suppress(ProcessLookupError):
             os.kill(self.pid, signal.SIGKILL)
@@ -146,16 +157,16 @@ class Spawner:
 
     def _send(self, kind: _RequestKind, key: int, body: bytes) -> None:
         try:
-            # Resume the spawner in case it was stopped, because no other process can start or kill actors.
+            # Resume the spawner in case it has been suspended, because no other process can start or kill actors.
             os.kill(self.pid, signal.SIGCONT)
             self._link.send(_REQUEST.pack(kind, key) + body)
         except OSError as error:
-            # The socket is full of unread requests, so the spawner is stuck and is treated as dead.
+            # If the socket is full of unread requests, the spawner is stuck, so treat it as dead.
             raise SpawnerGone(str(error)) from error
 
 
 def _in_child(function: Callable[[], int]) -> NoReturn:
-    """Run ``function`` and exit, without ever returning into the parent's code."""
+    """Run ``function`` and then exit, so that the child never returns to the code that forked it."""
     code = _EXIT_RAISED
     try:
         code = function()
@@ -171,20 +182,21 @@ def _in_child(function: Callable[[], int]) -> NoReturn:
 
 
 class _Server:
-    """The loop of the spawner process."""
+    """The main loop of the spawner process."""
 
     def __init__(self, link: socket.socket, work: Work, label: str) -> None:
         self._link = link
         self._work = work
         self._label = label
         self._children: dict[int, int] = {}
-        #: Becomes readable on SIGCHLD.
+        #: A pipe that becomes readable when SIGCHLD is received.
         self._wake, self._wake_writer = os.pipe2(os.O_NONBLOCK | os.O_CLOEXEC)
 
     def serve(self, parent: int) -> int:
         die_with_parent(parent)
         self._set_name("spawner")
-        # Ctrl-C reaches the whole process group, but the supervisor must control the order of the shutdown.
+        # Ignore stop signals. Ctrl-C is delivered to the whole process group, but the supervisor must control the
+        # shutdown order.
         signal.signal(signal.SIGINT, signal.SIG_IGN)
         signal.signal(signal.SIGTERM, signal.SIG_IGN)
         signal.set_wakeup_fd(self._wake_writer, warn_on_full_buffer=False)
@@ -229,7 +241,7 @@ class _Server:
         return pid
 
     def _become_child(self, name: str, parent: int) -> None:
-        """Discard the spawner's own state in a newly forked process."""
+        """Reset the state that a newly forked child has inherited from the spawner."""
         die_with_parent(parent)
         signal.set_wakeup_fd(-1)
         for number in (signal.SIGCHLD, signal.SIGINT, signal.SIGTERM):
@@ -255,4 +267,4 @@ class _Server:
 
 
 def _note_child(_signal: int, _frame: object) -> None:
-    """Do nothing: the wake-up descriptor has already been written."""
+    """Do nothing, because Python has already written the signal to the wakeup file descriptor."""

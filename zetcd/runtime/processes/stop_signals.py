@@ -1,4 +1,4 @@
-"""Delivers termination signals through a descriptor that a loop can poll."""
+"""Delivers termination signals through a file descriptor that an event loop can poll."""
 
 from __future__ import annotations
 
@@ -8,24 +8,26 @@ import signal
 from collections.abc import Iterator
 from typing import Final
 
-#: The read size. Each signal is one byte.
+#: The number of bytes to read from the signal pipe at a time. Each signal is written as one byte.
 _SIGNALS_MAX: Final = 64
 
 
 @contextlib.contextmanager
 def stop_signals(*, ignores_interrupt: bool = False) -> Iterator[int]:
-    """Yield a descriptor that becomes readable when SIGTERM or SIGINT has arrived, or the terminal is gone.
+    """Yield a file descriptor that becomes readable on SIGTERM, SIGINT or a terminal hangup.
 
     SIGHUP stops the process only if it has a terminal, so a SIGHUP from logrotate has no effect on a service.
 
-    After the block exits, these signals are ignored, so that a late signal cannot change the process's exit code.
+    The stop signals are ignored once the ``with`` block exits, so that a late signal cannot change the process's exit
+    code.
 
     Args:
-        ignores_interrupt: leave SIGINT to the parent, which stops this process by SIGTERM.
+        ignores_interrupt: whether to ignore SIGINT and let the parent handle it. The parent then stops this process
+            with SIGTERM.
     """
     reader, writer = os.pipe2(os.O_NONBLOCK | os.O_CLOEXEC)
     stopping = [signal.SIGTERM, signal.SIGINT]
-    # Under nohup, SIGHUP is ignored already and stays so.
+    # If SIGHUP is already being ignored, as it is under nohup, keep ignoring it.
     if signal.getsignal(signal.SIGHUP) is not signal.SIG_IGN and has_terminal():
         stopping.append(signal.SIGHUP)
     else:
@@ -38,7 +40,7 @@ def stop_signals(*, ignores_interrupt: bool = False) -> Iterator[int]:
     try:
         yield reader
     finally:
-        # Use SIG_IGN, because the interpreter removes Python handlers before the process has ended.
+        # Use SIG_IGN, because the interpreter uninstalls Python signal handlers before the process exits.
         for number in stopping:
             signal.signal(number, signal.SIG_IGN)
         signal.set_wakeup_fd(previous_writer)
@@ -47,7 +49,7 @@ def stop_signals(*, ignores_interrupt: bool = False) -> Iterator[int]:
 
 
 def arrived(descriptor: int) -> tuple[signal.Signals, ...]:
-    """Return the stop signals that have arrived since the last call, without waiting."""
+    """Return the stop signals received since the last call, without blocking."""
     try:
         numbers = os.read(descriptor, _SIGNALS_MAX)
     except BlockingIOError:
@@ -68,4 +70,4 @@ def has_terminal() -> bool:
 
 
 def _note_signal(_signal: int, _frame: object) -> None:
-    """Do nothing, because the signal's number is already in the pipe."""
+    """Do nothing, because Python has already written the signal number to the wakeup pipe."""

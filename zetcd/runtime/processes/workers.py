@@ -1,4 +1,4 @@
-"""Runs jobs that release the GIL in parallel, and waits for all of them."""
+"""Runs jobs in parallel threads and waits for all of them to finish. The jobs should release the GIL."""
 
 from __future__ import annotations
 
@@ -10,14 +10,15 @@ from typing import Final, TypeVar
 
 T = TypeVar("T")
 
-#: The maximum number of workers, unless a setting asks for more.
+#: The maximum number of workers, unless a higher number is configured explicitly.
 _WORKERS_MAX: Final = 8
 
 
 def usable_cores(cgroups: str = "/sys/fs/cgroup", own: str = "/proc/self/cgroup") -> int:
-    """Return how many cores may be kept busy.
+    """Return the number of CPU cores that worker threads may use.
 
-    Under a CPU quota, one core is left free, because exhausting the quota would also pause the raft actor.
+    If there is a CPU quota, one core is held in reserve, because exhausting the quota would throttle the raft actor as
+    well.
     """
     cores = min(len(os.sched_getaffinity(0)), _WORKERS_MAX)
     lines = _text(Path(own)).splitlines()
@@ -41,12 +42,12 @@ class Workers:
     """A pool of threads that share no state with their caller."""
 
     def __init__(self, count: int) -> None:
-        """Start threads when they are first needed."""
+        """Create a pool of ``count`` threads, which are started on demand."""
         self.count = count
         self._pool = ThreadPoolExecutor(count)
 
     def run(self, jobs: Sequence[Callable[[], T]]) -> list[T]:
-        """Return the results of the jobs, in their order."""
+        """Run the jobs and return their results in the same order."""
         if len(jobs) == 1:
             return [jobs[0]()]
         return [each.result() for each in [self._pool.submit(job) for job in jobs]]

@@ -1,7 +1,7 @@
-"""The ZeroMQ calls that every turn makes to wait, receive and send.
+"""Provides the ZeroMQ poll, receive and send calls that run on every event loop iteration.
 
-A process that has just woken up has cold caches, so each pyzmq call costs ten times as much as in a tight loop. The
-compiled wheel therefore makes these calls in C (``_libzmq.c``), while pyzmq still creates, connects and closes the
-sockets. Its pipes within a node bypass libzmq: ``zmtp.c`` and ``pipes.c`` implement the protocol, and ``_pipes.c``
-wraps them in a class.
+When a process has just woken up, its CPU caches are cold, and each pyzmq call takes ten times as long as it does in a
+tight loop. The compiled wheel therefore makes the poll, receive and send calls from C (``_libzmq.c``), although pyzmq
+still creates, connects and closes the sockets. In that wheel, pipes within a node bypass libzmq entirely. ``zmtp.c``
+and ``pipes.c`` implement the wire protocol, and ``_pipes.c`` exposes them as a Python class.
 """

@@ -1,7 +1,8 @@
-/* Makes the calls of a turn directly to libzmq. pyzmq_calls.py says what each function does.
+/* Calls libzmq directly for the socket operations in each event loop iteration. The functions are documented in
+ * pyzmq_calls.py.
  *
- * The functions of libzmq are looked up in the library that pyzmq has loaded. So both use the same sockets, and
- * the build needs no headers of ZeroMQ. The numbers below are part of the stable interface of libzmq 4.
+ * The libzmq symbols are resolved from the library that pyzmq has already loaded, so this module shares sockets with
+ * pyzmq and builds without ZeroMQ headers. The constants below are part of the stable libzmq 4 ABI.
  */
 
 #define PY_SSIZE_T_CLEAN
@@ -35,7 +36,7 @@ static struct {
 
 static PyObject *socket_type, *error_type, *underlying;
 
-/* Functions that return an int return -1 after they have raised an exception. */
+/* On failure, functions that return an int set a Python exception and return -1. */
 
 static int raise_error(int number) {
     PyObject *error = PyObject_CallFunction(error_type, "i", number);
@@ -46,7 +47,7 @@ static int raise_error(int number) {
     return -1;
 }
 
-/* Asks for the handle in every call: that of a closed socket is NULL, which libzmq refuses. */
+/* Looks up the socket's handle on every call, so that a closed socket yields NULL and is rejected by libzmq. */
 static int handle_of(PyObject *socket, void **handle) {
     if (!PyObject_TypeCheck(socket, (PyTypeObject *)socket_type)) {
         PyErr_Format(PyExc_TypeError, "%R is not a ZeroMQ socket", socket);
@@ -69,7 +70,7 @@ static int option_of(void *handle, int option) {
 
 /* --- receiving ---------------------------------------------------------------------------------------------- */
 
-/* Appends a new reference, which may be the NULL of a failure. */
+/* Appends an item to a list, stealing the reference. The item may be NULL if creating it failed. */
 static int append_new(PyObject *list, PyObject *item) {
     if (item == NULL) return -1;
     int result = PyList_Append(list, item);
@@ -77,14 +78,17 @@ static int append_new(PyObject *list, PyObject *item) {
     return result;
 }
 
-/* Appends the descriptor and the peer's address of a frame's connection. */
+/* Appends the file descriptor and peer address of the connection that a frame arrived on. */
 static int append_origin(PyObject *parts, const zmq_msg_t *frame) {
     const char *address = zmq.msg_gets(frame, "Peer-Address");
     if (append_new(parts, PyBytes_FromFormat("%d", zmq.msg_get(frame, ZMQ_SRCFD))) < 0) return -1;
     return append_new(parts, PyBytes_FromString(address ? address : ""));
 }
 
-/* Appends one message. Returns 1, or 0 if there is none. libzmq has all frames of a message, or none. */
+/*
+ * Reads one message and appends it to the list. Returns 1, or 0 if no message is available. libzmq delivers all frames
+ * of a message atomically.
+ */
 static int read_message(void *handle, zmq_msg_t *frame, PyObject *messages, int kind) {
     PyObject *parts = NULL; /* belongs to messages */
     do {
@@ -141,7 +145,10 @@ typedef struct {
     struct pollfd descriptors[SOCKETS_MAX];
 } watched_t;
 
-/* A descriptor announces only what arrives at an empty socket. So a socket that may not be empty is asked first. */
+/*
+ * A ZeroMQ descriptor only signals when a message arrives on an empty socket, so check for pending input first unless
+ * the socket is known to be empty.
+ */
 static int descriptor_of(watched_t *watched, PyObject *socket, int is_empty) {
     void *handle;
     if (PyLong_Check(socket)) return PyObject_AsFileDescriptor(socket);
@@ -197,7 +204,7 @@ static PyObject *call_wait(PyObject *Py_UNUSED(module), PyObject *arguments) {
 
 /* --- sending ------------------------------------------------------------------------------------------------ */
 
-/* Sends head and body, which may be NULL, as one frame. Returns 1, or 0 if the socket does not take it now. */
+/* Sends head and body as a single frame; body may be NULL. Returns 1 on success, or 0 if sending would block. */
 static int send_frame(void *handle, PyObject *head, PyObject *body, int flags) {
     size_t head_size = (size_t)PyBytes_GET_SIZE(head), body_size = body ? (size_t)PyBytes_GET_SIZE(body) : 0;
     zmq_msg_t frame;

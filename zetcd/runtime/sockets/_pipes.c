@@ -1,4 +1,4 @@
-/* Makes pipes.c a Python class. `Pipes` in pipes.py says what each method does. */
+/* Exposes pipes.c as a Python class. The methods are documented in the `Pipes` class in pipes.py. */
 
 #define PY_SSIZE_T_CLEAN
 #include <Python.h>
@@ -8,7 +8,7 @@
 
 typedef struct {
     PyObject_HEAD
-    /* NULL after close. */
+    /* NULL once the pipes have been closed. */
     pipes_t *pipes;
 } object_t;
 

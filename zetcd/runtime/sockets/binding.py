@@ -1,4 +1,4 @@
-"""Binds a ZeroMQ socket to a listen URL, even in a systemd unit that forbids netlink."""
+"""Binds a ZeroMQ socket to a listen URL, even inside a systemd unit that blocks netlink sockets."""
 
 from __future__ import annotations
 
@@ -11,10 +11,11 @@ from zetcd.runtime.listening import listening_socket
 
 
 def bind(inbox: zmq.Socket[bytes], endpoint: str) -> None:
-    """Bind a socket, with the same behaviour and errors as ``inbox.bind``.
+    """Bind a socket, with the same behavior and errors as ``inbox.bind``.
 
-    Before it binds a TCP port, libzmq lists the interfaces over netlink, and aborts if that is refused, as it is by
-    systemd's ``RestrictAddressFamilies``. In that case, this function gives libzmq a socket that already listens.
+    Before binding a TCP port, libzmq uses netlink to list the network interfaces. It aborts if netlink is blocked, for
+    example by systemd's ``RestrictAddressFamilies``. When netlink is unavailable, this function creates the listening
+    socket itself and passes it to libzmq.
     """
     if not endpoint.startswith("tcp://") or _has_netlink():
         inbox.bind(endpoint)

@@ -1,4 +1,4 @@
-"""Chooses the implementation of the socket calls: the C extension if it can be loaded, or else pyzmq."""
+"""Selects the C extension for socket calls if it can be loaded, and otherwise falls back to pyzmq."""
 
 from __future__ import annotations
 
@@ -11,13 +11,13 @@ from zetcd.runtime.sockets import pyzmq_calls
 
 
 def extension(name: str) -> ModuleType | None:
-    """Return a C module of this package; None if it cannot be loaded or is switched off."""
+    """Import one of this package's C extension modules, or return None if it is unavailable or disabled."""
     if os.environ.get("ZETCD_EXTENSION") == "0":
         return None
     try:
         return import_module(f"zetcd.runtime.sockets.{name}")
     except ImportError:
-        # The extension was not built, or this pyzmq does not export libzmq's functions.
+        # Either the extension was not built, or the installed pyzmq does not export libzmq's symbols.
         return None
 
 

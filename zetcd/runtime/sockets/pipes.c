@@ -1,4 +1,4 @@
-/* Carries an actor's messages over Unix sockets; pipes.h has the design and describes each function. */
+/* Transports an actor's messages over Unix sockets. See pipes.h for the design and the function documentation. */
 
 #ifndef _GNU_SOURCE
 #define _GNU_SOURCE
@@ -20,15 +20,24 @@
 #include <unistd.h>
 
 enum {
-    /* The most that Linux grants by default, so that all machines behave alike. The kernel doubles it. */
+    /*
+     * Request the largest size that Linux allows by default, so that all machines behave the same. The kernel doubles
+     * this value.
+     */
     SOCKET_BUFFER_BYTES = 208 * 1024,
-    /* What a small message takes of that buffer beside its bytes. */
+    /* Socket buffer space that a small message uses in addition to its payload. */
     MESSAGE_OVERHEAD_BYTES = 768,
-    /* So much input between two receives starts the reading ahead; this many receives with less end it. */
+    /*
+     * Read-ahead starts when at least WELL_FILLED_BYTES arrive between two receive calls. It stops after
+     * READ_AHEAD_RECEIVES consecutive calls that find less data.
+     */
     WELL_FILLED_BYTES = 128 * 1024,
     READ_AHEAD_RECEIVES = 256,
     READ_BYTES = 64 * 1024,
-    /* Reads of one connection in one step: more than its socket holds, and a bound on the time under the lock. */
+    /*
+     * Maximum number of consecutive reads from one connection. This is enough to drain the socket buffer, and limits
+     * how long the lock is held.
+     */
     READS_MAX = 16,
     WRITE_FRAMES_MAX = 256,
     EVENTS_MAX = 64,
@@ -36,20 +45,23 @@ enum {
     RETRY_MS_MAX = 100,
     NONE = -1,
 };
-/* MessagePack cannot describe more. */
+/* The largest length that MessagePack can represent. */
 static const uint64_t FRAME_BYTES_MAX = UINT32_MAX;
 static const int64_t NEVER = INT64_MAX;
 
-/* One end of a pipe. An incoming end lives until its connection has ended and its queue is empty. */
+/* One end of a pipe. An incoming end is freed once its connection has closed and its queue is empty. */
 typedef struct {
     int socket;
     zmtp_reader_t reader;
-    /* Incoming: messages. Outgoing: frames with their headers; `written` bytes of the first one have left. */
+    /*
+     * For an incoming end, the received messages. For an outgoing end, the frames to send, including their headers;
+     * `written` is the number of bytes already sent from the first frame.
+     */
     frames_t queue;
     size_t written;
-    /* The position in the background thread's current poll; 0 = not there. */
+    /* Index in the background thread's current poll array, or 0 if this end is not being polled. */
     size_t polled_at;
-    /* Outgoing only. */
+    /* The remaining fields are used only by outgoing ends. */
     struct sockaddr_un address;
     int64_t retry_at;
     int retry_ms;
@@ -61,18 +73,21 @@ typedef struct {
 } ends_t;
 
 struct pipes {
-    /* Constant after `pipes_open`. The actor waits for `epoll`, which has the incoming sockets and `queued`. */
+    /*
+     * These fields do not change after `pipes_open`. The actor waits on `epoll`, which monitors the incoming sockets
+     * and `queued`.
+     */
     int listener, epoll, queued, wake;
     size_t messages_max;
     pid_t owner;
     pthread_t background;
-    /* Guards the rest. */
+    /* Protects the fields below. */
     pthread_mutex_t lock;
     ends_t incoming, outgoing;
     size_t next_sender, bytes_since_receive;
     int read_ahead_receives;
     bool is_queued_set;
-    /* The errno of a failure that lost a message. Every later receive reports it. */
+    /* The errno from a failure that caused a message to be lost. All subsequent receive calls report this error. */
     int failure;
     int64_t accept_at, close_at;
     unsigned char buffer[READ_BYTES];
@@ -104,7 +119,7 @@ static int new_socket(void) { return socket(AF_UNIX, SOCK_STREAM | SOCK_NONBLOCK
 
 static void wake_background(const pipes_t *pipes) { eventfd_write(pipes->wake, 1); }
 
-/* --- ends and their connections ----------------------------------------------------------------------------- */
+/* --- pipe ends and connections ------------------------------------------------------------------------------ */
 
 static end_t *add_end(ends_t *ends, zmtp_role_t role) {
     end_t **items = realloc(ends->items, (ends->count + 1) * sizeof *items);
@@ -134,10 +149,13 @@ static void retry_later(end_t *end) {
     end->retry_at = now_ms() + end->retry_ms;
 }
 
-/* Ends a connection. Whole messages stay queued; one that was cut off is dropped. */
+/* Closes a connection. Complete messages remain queued, but a partially transferred message is dropped. */
 static void disconnect(pipes_t *pipes, end_t *end) {
     if (end->socket == NONE) return;
-    /* Closing alone would leave it there while a poll or a forked child holds the socket. */
+    /*
+     * Remove the socket from epoll explicitly, because close() does not do so while a poll call or a forked child still
+     * references the socket.
+     */
     if (end->reader.role == ZMTP_PULL) epoll_ctl(pipes->epoll, EPOLL_CTL_DEL, end->socket, NULL);
     close(end->socket);
     end->socket = NONE;
@@ -148,7 +166,10 @@ static void disconnect(pipes_t *pipes, end_t *end) {
     wake_background(pipes);
 }
 
-/* The opening fits into a new socket. If it fails, nothing is lost: no message is sent before it has arrived. */
+/*
+ * The greeting and READY always fit in a new socket's buffer. A failure here loses no data, because no messages are
+ * sent until the handshake completes.
+ */
 static bool send_opening(const end_t *end) {
     unsigned char opening[ZMTP_OPENING_BYTES];
     zmtp_opening(end->reader.role, opening);
@@ -171,7 +192,7 @@ static void try_connect(end_t *end) {
 static void try_accept(pipes_t *pipes) {
     int accepted = accept4(pipes->listener, NULL, NULL, SOCK_NONBLOCK | SOCK_CLOEXEC);
     if (accepted == NONE) {
-        /* Without a free descriptor, the listener stays readable. */
+        /* Back off, because the listener remains readable if the process has run out of file descriptors. */
         if (errno != EAGAIN) pipes->accept_at = now_ms() + RETRY_MS_MAX;
         return;
     }
@@ -185,7 +206,7 @@ static void try_accept(pipes_t *pipes) {
     if (epoll_ctl(pipes->epoll, EPOLL_CTL_ADD, accepted, &event) < 0 || !send_opening(end)) disconnect(pipes, end);
 }
 
-/* --- reading and writing: either thread, under the lock ----------------------------------------------------- */
+/* --- reading and writing (called from either thread with the lock held) ------------------------------------- */
 
 static bool has_room(const pipes_t *pipes, const end_t *end) {
     return end->reader.role == ZMTP_PUSH || end->queue.count < pipes->messages_max;
@@ -207,7 +228,10 @@ static void read_socket(pipes_t *pipes, end_t *end) {
     }
 }
 
-/* Returns the bytes that the socket took. The background thread sees a broken connection as the end of its input. */
+/*
+ * Returns the number of bytes written. Errors are ignored here, because the background thread detects a broken
+ * connection when it reads EOF.
+ */
 static size_t write_parts(const end_t *end, struct iovec *parts, size_t count) {
     struct msghdr message = {.msg_iov = parts, .msg_iovlen = count};
     ssize_t size = sendmsg(end->socket, &message, MSG_NOSIGNAL);
@@ -226,7 +250,10 @@ static void write_queue(end_t *end) {
     }
 }
 
-/* Frees the incoming ends that are done, and makes `queued` readable exactly while a receive has a result. */
+/*
+ * Frees incoming ends that are closed and drained, and makes `queued` readable if and only if there is a message or an
+ * error to receive.
+ */
 static void settle_incoming(pipes_t *pipes) {
     bool has_result = pipes->failure != 0;
     size_t kept = 0;
@@ -262,7 +289,7 @@ static void plan_end(plan_t *plan, end_t *end, short events) {
     if (end->polled_at) plan->descriptors[end->polled_at] = (struct pollfd){.fd = end->socket, .events = events};
 }
 
-/* Decides what to wait for. Returns false if there is no memory. */
+/* Builds the descriptor list and deadline for the next poll. Returns false if allocation fails. */
 static bool make_plan(pipes_t *pipes, plan_t *plan, int64_t now) {
     size_t count_max = ENDS_AT + pipes->incoming.count + pipes->outgoing.count;
     struct pollfd *descriptors = realloc(plan->descriptors, count_max * sizeof *descriptors);
@@ -284,7 +311,10 @@ static bool make_plan(pipes_t *pipes, plan_t *plan, int64_t now) {
     return true;
 }
 
-/* The actor may have changed an end during the poll, so events are only hints. No call here can block. */
+/*
+ * Handles the poll results without blocking. Events are treated only as hints, because the actor may have modified a
+ * pipe end during the poll.
+ */
 static void follow_plan(pipes_t *pipes, const plan_t *plan, int64_t now) {
     eventfd_t ignored;
     if (plan->descriptors[WAKE_AT].revents) eventfd_read(pipes->wake, &ignored);
@@ -302,7 +332,7 @@ static void follow_plan(pipes_t *pipes, const plan_t *plan, int64_t now) {
     settle_incoming(pipes);
 }
 
-/* Whether the pipes are closing, and nothing more can leave in time. */
+/* Returns whether the pipes are closing and no more queued messages can be sent before the deadline. */
 static bool is_done(const pipes_t *pipes, int64_t now) {
     if (pipes->close_at == NEVER) return false;
     for (size_t at = 0; at < pipes->outgoing.count && now < pipes->close_at; at++)
@@ -329,7 +359,7 @@ static void *run_background(void *argument) {
     return NULL;
 }
 
-/* Signals are for the interpreter's threads. */
+/* Starts the background thread with all signals blocked, so that they are delivered to the interpreter's threads. */
 static int start_background(pipes_t *pipes) {
     sigset_t all, before;
     sigfillset(&all);
@@ -395,7 +425,7 @@ int pipes_connect(pipes_t *pipes, const char *path) {
     return number;
 }
 
-/* Only the actor's thread changes the list of outgoing ends, so it may read it without the lock. */
+/* The actor's thread can read the list of outgoing ends without the lock, because no other thread modifies it. */
 static end_t *outgoing_end(const pipes_t *pipes, int number) {
     return number >= 0 && (size_t)number < pipes->outgoing.count ? pipes->outgoing.items[number] : NULL;
 }
@@ -415,11 +445,11 @@ int pipes_reconnect(pipes_t *pipes, int number) {
 
 enum { FRAME_PARTS = 3 };
 
-/* Queues a frame of which `written` bytes have left. */
+/* Queues a frame whose first `written` bytes have already been sent. */
 static int queue_frame(pipes_t *pipes, end_t *end, const struct iovec *parts, size_t size, size_t written) {
     frame_t *frame = frame_new(size);
     if (frame == NULL) {
-        /* The receiver must not take the next frame for the rest of this one. */
+        /* Disconnect so that the receiver does not mistake the next frame for the remainder of this one. */
         if (written > 0) disconnect(pipes, end);
         return fail(ENOMEM);
     }
@@ -443,7 +473,7 @@ int pipes_send(pipes_t *pipes, int number, struct iovec head, struct iovec body)
     size += parts[0].iov_len;
     int result = 0;
     pthread_mutex_lock(&pipes->lock);
-    /* The receiving end usually queues nothing, so this end holds the share of both. */
+    /* The receiving end usually queues nothing, so the sending end may use the capacity of both ends. */
     if (end->queue.count < 2 * pipes->messages_max) {
         size_t written = end->reader.is_ready && end->queue.count == 0 ? write_parts(end, parts, FRAME_PARTS) : 0;
         result = written == size ? 1 : queue_frame(pipes, end, parts, size, written);
@@ -455,7 +485,7 @@ int pipes_send(pipes_t *pipes, int number, struct iovec head, struct iovec body)
 static void take_in_turn(pipes_t *pipes, size_t limit, frames_t *messages) {
     for (size_t empty = 0; empty < pipes->incoming.count && messages->count < limit;) {
         end_t *end = pipes->incoming.items[pipes->next_sender++ % pipes->incoming.count];
-        /* The background thread has stopped reading a full end. */
+        /* The background thread stops reading when a queue is full, so wake it now that there will be room. */
         if (pipes->read_ahead_receives > 0 && end->queue.count == pipes->messages_max) wake_background(pipes);
         frame_t *frame = frames_take(&end->queue);
         if (frame != NULL) frames_append(messages, frame);
@@ -488,7 +518,10 @@ int pipes_receive(pipes_t *pipes, size_t limit, frames_t *messages) {
 }
 
 void pipes_close(pipes_t *pipes, int linger_ms) {
-    /* A forked child has no background thread, and the fork may have caught that thread in the middle of a change. */
+    /*
+     * Do nothing in a forked child. It has no background thread, and the fork may have happened while that thread was
+     * modifying the state.
+     */
     if (pipes->owner != getpid()) return;
     pthread_mutex_lock(&pipes->lock);
     pipes->close_at = now_ms() + linger_ms;

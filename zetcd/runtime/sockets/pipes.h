@@ -1,7 +1,7 @@
-/* Carries an actor's messages over Unix sockets: one PULL end that listens, and a PUSH end for each neighbour.
+/* Transports an actor's messages over Unix sockets, using one listening PULL end and one PUSH end per neighbour.
  *
- * The actor's own thread writes and reads the sockets, so a message wakes one thread. A background thread does what
- * the actor would have to wait for, and sleeps otherwise:
+ * The actor's own thread reads and writes the sockets, so each message wakes only one thread. A background thread
+ * handles the work that would block the actor, and otherwise sleeps:
  *
  *   - It accepts, connects again, and completes handshakes.
  *   - It writes what a full socket did not take, even while the actor computes or waits for a disk.
@@ -12,7 +12,7 @@
  *   - Only `pipes_close` waits for another process. The lock is never held across a wait.
  *   - A message is delivered whole or not at all, and in the order of its connection.
  *
- * One thread at a time may call these functions. A forked child may only call `pipes_close`.
+ * Only one thread at a time may call these functions. A forked child may only call `pipes_close`.
  */
 
 #ifndef ZETCD_PIPES_H
@@ -24,21 +24,26 @@
 
 typedef struct pipes pipes_t;
 
-/* Functions that return an int or a pointer return -1 or NULL after they have set errno. */
+/* On failure, functions that return an int or a pointer set errno and return -1 or NULL, respectively. */
 
-/* Listens at `path`, replacing what is there. `messages_max` is the high-water mark of each end of a pipe. */
+/* Listens on `path`, replacing any existing file. `messages_max` is the high-water mark for each end of a pipe. */
 pipes_t *pipes_open(const char *path, size_t messages_max);
-/* Returns a descriptor that is readable while `pipes_receive` has a message, and sometimes without one. */
+/*
+ * Returns a descriptor that is readable whenever `pipes_receive` would return a message. Spurious wakeups are possible.
+ */
 int pipes_descriptor(const pipes_t *pipes);
-/* Returns the number of a new pipe to whoever listens at `path`, now or later. */
+/* Creates a pipe to the listener at `path` and returns the pipe's number. The listener does not have to exist yet. */
 int pipes_connect(pipes_t *pipes, const char *path);
-/* Drops a pipe's connection and its queue, and connects again. */
+/* Closes a pipe's connection, discards its queued messages and reconnects. */
 int pipes_reconnect(pipes_t *pipes, int number);
-/* Sends head and body as one frame. Returns 1, or 0 if the pipe is full. */
+/* Sends head and body as a single frame. Returns 1 on success, or 0 if the pipe is full. */
 int pipes_send(pipes_t *pipes, int number, struct iovec head, struct iovec body);
-/* Appends messages, from each sender in turn, until there are `limit` or no more. */
+/*
+ * Appends received messages, taking them from the senders in round-robin order, until `limit` is reached or none
+ * remain.
+ */
 int pipes_receive(pipes_t *pipes, size_t limit, frames_t *messages);
-/* Gives queued messages at most this long to leave, and frees everything. */
+/* Waits up to linger_ms for queued messages to be sent, then frees all resources. */
 void pipes_close(pipes_t *pipes, int linger_ms);
 
 #endif

@@ -1,7 +1,7 @@
-"""The pipes of one actor: a PULL end for its inbox, and a PUSH end for each neighbour, over ``ipc://``.
+"""Provides an actor's ``ipc://`` pipes: a PULL socket for its inbox and a PUSH socket for each neighbor.
 
-The extension speaks ZMTP in the actor's own thread (``pipes.h``). Without it, libzmq's threads carry the messages.
-Both put the same bytes on the wire, so the two implementations interoperate.
+The C extension implements ZMTP directly in the actor's thread (see ``pipes.h``). Without the extension, messages go
+through libzmq's I/O threads. The two implementations use the same wire format, so they are interoperable.
 """
 
 from __future__ import annotations
@@ -16,7 +16,7 @@ DIRECT: Final = extension("_pipes")
 
 
 class Pipes(Protocol):
-    """Carries frames in order between processes; only `close` waits."""
+    """Delivers frames between processes in order. All methods except `close` are non-blocking."""
 
     @property
     def inbox(self) -> zmq.Socket[bytes] | int:
@@ -24,7 +24,7 @@ class Pipes(Protocol):
         ...
 
     def connect(self, path: str, /) -> int:
-        """Open a pipe to ``path``, and return its number. The receiver need not be listening yet."""
+        """Open a pipe to ``path`` and return its number. The receiver does not have to be listening yet."""
         ...
 
     def reconnect(self, pipe: int, /) -> None:
@@ -36,7 +36,7 @@ class Pipes(Protocol):
         ...
 
     def receive(self, limit: int, /) -> list[bytes]:
-        """Return the first frame of up to ``limit`` messages, alternating between the senders."""
+        """Receive up to ``limit`` messages, round-robin across senders, and return the first frame of each."""
         ...
 
     def close(self, linger_ms: int, /) -> None:
@@ -45,7 +45,9 @@ class Pipes(Protocol):
 
 
 def open_pipes(path: str, messages_max: int, context: zmq.Context[zmq.Socket[bytes]]) -> Pipes:
-    """Listen at ``path``; each end of a pipe holds ``messages_max`` messages.
+    """Create an actor's pipes and listen on ``path``.
+
+    Each end of a pipe can queue up to ``messages_max`` messages.
 
     Raises:
         zmq.ZMQError: the path cannot be bound.
@@ -85,7 +87,7 @@ class ZmqPipes:
         return socket
 
     def connect(self, path: str, /) -> int:
-        """Open a pipe, and return its number."""
+        """Open a pipe and return its number."""
         self._sockets.append(self._connected(path))
         self._paths.append(path)
         return len(self._paths) - 1
@@ -100,11 +102,11 @@ class ZmqPipes:
         return send(self._sockets[pipe], head, body)
 
     def receive(self, limit: int, /) -> list[bytes]:
-        """Return the first frames of at most ``limit`` messages."""
+        """Receive up to ``limit`` messages and return the first frame of each."""
         return [parts[0] for parts in receive(self.inbox, limit)]
 
     def close(self, linger_ms: int, /) -> None:
-        """Close the sockets. The context waits for any pending messages when it is terminated."""
+        """Close the sockets. The ZeroMQ context will wait for any unsent messages when it is terminated."""
         self.inbox.close(0)
         for socket in self._sockets:
             socket.close(linger_ms)

@@ -13,7 +13,7 @@ Parts: TypeAlias = list[bytes]
 #: The maximum number of frames to keep: a routing id, the payload, and one more to detect malformed messages.
 PARTS_MAX: Final = 3
 
-# Use plain integers, because pyzmq's enums cost a conversion in every call.
+# Use plain integers, because pyzmq's enums would have to be converted on every call.
 _EVENTS: Final = int(zmq.EVENTS)
 _POLLIN: Final = int(zmq.POLLIN)
 _NOBLOCK: Final = int(zmq.NOBLOCK)
@@ -21,17 +21,17 @@ _NOBLOCK_MORE: Final = int(zmq.NOBLOCK | zmq.SNDMORE)
 
 
 def has_input(socket: Socket) -> bool:
-    """Whether ``socket`` has a message. Checking is cheaper than catching `zmq.Again`."""
+    """Return whether ``socket`` has a pending message. This is cheaper than catching `zmq.Again`."""
     events = socket.getsockopt(_EVENTS)
-    assert isinstance(events, int), "EVENTS is a number"
+    assert isinstance(events, int), "the EVENTS socket option must be an integer"
     return events & _POLLIN != 0
 
 
 def receive(socket: Socket, limit: int) -> list[Parts]:
-    """Return at most ``limit`` messages without waiting. If there are fewer, the socket is empty."""
+    """Return up to ``limit`` messages without blocking. A shorter list means that the socket is now empty."""
     messages: list[Parts] = []
     while len(messages) < limit and has_input(socket):
-        # Reading `more` from the frame costs a third as much as querying the socket.
+        # Reading `more` from the frame is three times as fast as querying the socket.
         frame = socket.recv(_NOBLOCK, False)
         parts = [frame.bytes]
         while frame.more:
@@ -43,9 +43,10 @@ def receive(socket: Socket, limit: int) -> list[Parts]:
 
 
 def receive_routed(socket: Socket, limit: int, kind: int) -> list[Parts]:
-    """Like `receive`, but for a ROUTER socket. Messages of type ``kind`` also get their connection's origin.
+    """Like `receive`, but for a ROUTER socket. Connection details are added to messages of type ``kind``.
 
-    If the third byte of a message's only frame is ``kind``, the two parts from `origin_of` are appended.
+    If a message has a single payload frame whose third byte equals ``kind``, the two values returned by `origin_of` are
+    appended to the message.
     """
     messages: list[Parts] = []
     while len(messages) < limit and has_input(socket):
@@ -64,7 +65,7 @@ def receive_routed(socket: Socket, limit: int, kind: int) -> list[Parts]:
 def origin_of(frame: zmq.Frame) -> Parts:
     """Return the file descriptor (in decimal) and the peer address of a frame's connection.
 
-    If they are unknown, the descriptor is -1 and the address is empty.
+    If this information is unavailable, the file descriptor is -1 and the address is empty.
     """
     try:
         return [b"%d" % int(frame.get(zmq.SRCFD)), str(frame.get("Peer-Address")).encode()]
@@ -79,14 +80,15 @@ def wait(
     milliseconds: int,
     _are_empty: bool,
 ) -> list[list[Parts]]:
-    """Wait until any socket has input, and return up to ``limit`` messages per inlet. The wait may end early.
+    """Wait until any socket has input, and return up to ``limit`` messages per inlet. May return early.
 
     Args:
-        inlets: Sockets that are read.
-        others: Sockets and file descriptors that only end the wait.
+        inlets: The sockets to poll and read from.
+        others: Additional sockets and file descriptors to poll without reading from them.
         limit: The maximum number of messages per inlet.
-        milliseconds: The longest wait.
-        _are_empty: The last call on each inlet found it empty. The extension then trusts their descriptors.
+        milliseconds: The maximum time to wait.
+        _are_empty: Whether the previous read drained every inlet. If so, the C extension relies on their file
+            descriptors to signal new input.
     """
     polled = [(each, _POLLIN) for each in (*inlets, *others)]
     ready: dict[object, int] = dict(zmq.zmq_poll(polled, milliseconds))
@@ -94,7 +96,7 @@ def wait(
 
 
 def send(socket: Socket, head: bytes, body: bytes) -> bool:
-    """Send ``head`` and ``body`` as one frame without waiting. Return False if the send would block."""
+    """Send ``head`` and ``body`` as a single frame, or return False if sending would block."""
     try:
         socket.send(head + body, _NOBLOCK)
     except zmq.Again:
@@ -103,7 +105,7 @@ def send(socket: Socket, head: bytes, body: bytes) -> bool:
 
 
 def send_routed(socket: Socket, routing_id: bytes, frame: bytes) -> bool:
-    """Send a frame through a ROUTER socket without waiting. Return False if the peer's pipe is full."""
+    """Send a frame through a ROUTER socket without blocking. Return False if the peer's pipe is full."""
     try:
         socket.send(routing_id, _NOBLOCK_MORE)
         socket.send(frame, _NOBLOCK)

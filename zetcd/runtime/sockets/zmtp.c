@@ -1,4 +1,4 @@
-/* Reads and writes the bytes of a ZeroMQ pipeline; zmtp.h describes each function. */
+/* Encodes and decodes the wire format for ZeroMQ PUSH/PULL sockets. The functions are documented in zmtp.h. */
 
 #include "zmtp.h"
 
@@ -8,7 +8,7 @@
 
 enum { FLAG_MORE = 1, FLAG_LONG = 2, FLAG_COMMAND = 4, FLAGS_KNOWN = 7 };
 enum { SIGNATURE_END_AT = 9, MAJOR_AT = 10, MECHANISM_AT = 12, MECHANISM_BYTES = 20 };
-/* A READY has a socket type, and perhaps a few properties of the application. */
+/* A READY command contains only the socket type and possibly a few application properties. */
 enum { COMMAND_BYTES_MAX = 8192 };
 
 static const char NULL_MECHANISM[MECHANISM_BYTES] = "NULL";
@@ -78,7 +78,7 @@ static bool is_greeting(const unsigned char *bytes) {
            memcmp(bytes + MECHANISM_AT, NULL_MECHANISM, MECHANISM_BYTES) == 0;
 }
 
-/* Whether a command is a well-formed READY whose socket type is `peer`. */
+/* Returns whether a command is a well-formed READY whose socket type is `peer`. */
 static bool is_ready_of(const frame_t *command, zmtp_role_t peer) {
     size_t at = sizeof READY - 1;
     if (command->size < at || memcmp(command->bytes, READY, at) != 0) return false;
@@ -102,7 +102,7 @@ static size_t header_size_wanted(const zmtp_reader_t *reader) {
     return reader->header_size > 0 && (reader->header[0] & FLAG_LONG) ? ZMTP_HEADER_BYTES_MAX : 2;
 }
 
-/* Acts on a complete greeting or frame header. The flags stay in `header[0]` until the frame is complete. */
+/* Processes a complete greeting or frame header. The flags remain in `header[0]` until the whole frame has arrived. */
 static zmtp_result_t end_header(zmtp_reader_t *reader) {
     size_t header_size = reader->header_size;
     reader->header_size = 0;
@@ -125,7 +125,9 @@ static zmtp_result_t end_frame(zmtp_reader_t *reader, frames_t *messages) {
     frame_t *frame = reader->frame;
     reader->frame = NULL;
     if (reader->header[0] & FLAG_COMMAND) {
-        /* Version 3.0 has no command after READY that a pipeline must answer. */
+        /*
+         * Ignore commands after READY, because in ZMTP 3.0 none of them requires a response from a PUSH or PULL socket.
+         */
         if (!reader->is_ready)
             reader->is_ready = is_ready_of(frame, reader->role == ZMTP_PUSH ? ZMTP_PULL : ZMTP_PUSH);
         free(frame);
@@ -142,7 +144,7 @@ static zmtp_result_t end_frame(zmtp_reader_t *reader, frames_t *messages) {
     return ZMTP_OK;
 }
 
-/* Copies until `*filled` reaches `wanted` or the input ends; returns the bytes that it used. */
+/* Copies input until `*filled` reaches `wanted` or the input is exhausted. Returns the number of bytes consumed. */
 static size_t fill(unsigned char *target, size_t *filled, size_t wanted, const unsigned char *bytes, size_t size) {
     size_t used = wanted - *filled < size ? wanted - *filled : size;
     memcpy(target + *filled, bytes, used);

@@ -1,4 +1,7 @@
-/* Reads and writes the bytes of a ZeroMQ pipeline: ZMTP 3.0 (RFC 23) with the NULL mechanism. It does no I/O. */
+/*
+ * Encodes and decodes ZMTP 3.0 (RFC 23) with the NULL mechanism, for ZeroMQ PUSH/PULL sockets. This module performs no
+ * I/O.
+ */
 
 #ifndef ZETCD_ZMTP_H
 #define ZETCD_ZMTP_H
@@ -18,7 +21,7 @@ typedef struct frame {
     unsigned char bytes[];
 } frame_t;
 
-/* A queue that owns its frames. All zero is empty. */
+/* A queue that owns its frames. A zero-initialized struct is an empty queue. */
 typedef struct {
     frame_t *first, *last;
     size_t count;
@@ -26,35 +29,38 @@ typedef struct {
 
 frame_t *frame_new(size_t size);
 void frames_append(frames_t *frames, frame_t *frame);
-/* Returns the first frame, which the caller frees; NULL if there is none. */
+/* Removes and returns the first frame, or returns NULL if the queue is empty. The caller must free the frame. */
 frame_t *frames_take(frames_t *frames);
 void frames_clear(frames_t *frames);
 
-/* The state of one connection's input. Set `role` and `frame_bytes_max`; the rest starts as zero. */
+/* The parser state for one connection. To initialize it, set `role` and `frame_bytes_max` and zero the other fields. */
 typedef struct {
-    /* Of this end. A PUSH end accepts no messages. */
+    /* The role of the local end. A PUSH end does not accept messages. */
     zmtp_role_t role;
     uint64_t frame_bytes_max;
     bool is_greeted;
-    /* The peer has sent a valid READY, so messages may flow. */
+    /* True once the peer has sent a valid READY, after which messages can be transferred. */
     bool is_ready;
-    /* The greeting or a frame's header, as far as it has arrived. */
+    /* The part of the greeting or frame header that has been received so far. */
     unsigned char header[ZMTP_GREETING_BYTES];
     size_t header_size;
-    /* The frame that is arriving, and how many of its bytes are there. */
+    /* The frame being received, and the number of its bytes received so far. */
     frame_t *frame;
     size_t filled;
     /* The first frame of a message whose last frame has not arrived yet. */
     frame_t *first_part;
 } zmtp_reader_t;
 
-/* Writes what an end sends first: its greeting and READY. */
+/* Writes the greeting and READY command that each end sends at the start of a connection. */
 void zmtp_opening(zmtp_role_t role, unsigned char opening[ZMTP_OPENING_BYTES]);
-/* Writes the header of a message of one frame, and returns its length. */
+/* Writes the header for a single-frame message and returns the header's length. */
 size_t zmtp_header(size_t size, unsigned char header[ZMTP_HEADER_BYTES_MAX]);
-/* Appends the first frame of each message that these bytes complete. After a failure, only reset the reader. */
+/*
+ * Parses the input and appends the first frame of each completed message to the queue. After a failure, the reader must
+ * be reset before further use.
+ */
 zmtp_result_t zmtp_read(zmtp_reader_t *reader, const unsigned char *bytes, size_t size, frames_t *messages);
-/* Drops an incomplete message, and prepares for a new connection. */
+/* Discards any incomplete message and prepares the reader for a new connection. */
 void zmtp_reset(zmtp_reader_t *reader);
 
 #endif

@@ -1,6 +1,6 @@
-"""TLS for clients and between members.
+"""Implements TLS for client and peer connections.
 
-Certificates are checked at startup, and reloaded when their files change. `contexts` decides who may connect, by
-etcd's rules. ZeroMQ has no TLS of its own, so `relay` carries its traffic between members. The native client
-protocol is encrypted with CURVE instead.
+Certificates are validated at startup and reloaded when their files change. `contexts` applies etcd's rules to decide
+who may connect. ZeroMQ has no built-in TLS support, so `relay` tunnels ZeroMQ traffic between members. The native
+client protocol is encrypted with CURVE instead of TLS.
 """

@@ -1,4 +1,4 @@
-"""Reads the expiry, digests and key strength of the configured certificates, for monitoring and warnings."""
+"""Reads each configured certificate's expiry time, digest and key strength for metrics and warnings."""
 
 from __future__ import annotations
 
@@ -23,7 +23,7 @@ if TYPE_CHECKING:
 _PEM: Final = re.compile(rb"-----BEGIN CERTIFICATE-----[^-]+-----END CERTIFICATE-----")
 _FILES: Final = ("cert_file", "client_cert_file", "trusted_ca_file")
 _RSA_BITS_MIN: Final = 2048
-#: At most this many certificates per file are listed in metrics, because a system bundle has hundreds.
+#: The maximum number of certificates per file to report in metrics. A system CA bundle contains hundreds.
 _LISTED_MAX: Final = 16
 
 
@@ -31,16 +31,16 @@ class Summary(NamedTuple):
     """The details of one certificate."""
 
     subject: bytes
-    #: The expiry time, in Unix seconds.
+    #: The expiry time, as a Unix timestamp.
     expires_at: float
     is_weak: bool
-    #: Hash of the certificate's DER form, in hexadecimal.
+    #: The hex-encoded SHA-256 hash of the DER-encoded certificate.
     sha256: str
     certificate: Certificate
 
 
 def summaries(content: bytes) -> list[Summary]:
-    """Return the certificates in a PEM file, skipping those that only OpenSSL can parse."""
+    """Summarize each certificate in a PEM file, skipping any that only OpenSSL can parse."""
     # Import lazily, so that only members with certificates load the cryptography package.
     from cryptography import x509  # noqa: PLC0415
     from cryptography.exceptions import UnsupportedAlgorithm  # noqa: PLC0415
@@ -51,7 +51,7 @@ def summaries(content: bytes) -> list[Summary]:
     for block in _PEM.findall(content):
         with (
             suppress(ValueError, TypeError, KeyError, x509.InvalidVersion, UnsupportedAlgorithm),
-            # Ignore warnings such as that about serial number 0, which OpenSSL and Go accept.
+            # Suppress warnings about certificates that OpenSSL and Go accept, such as those with serial number 0.
             warnings.catch_warnings(action="ignore"),
         ):
             certificate = x509.load_pem_x509_certificate(block)
@@ -67,7 +67,7 @@ def summaries(content: bytes) -> list[Summary]:
 def certificate_files(security: TransportSecurity, listener: str) -> tuple[CertificateFile, ...]:
     """Describe each configured certificate file.
 
-    If several certificates have the same subject, only the latest expiry among them counts.
+    If several certificates have the same subject, the latest of their expiry times is used.
     """
     files = {setting: found for setting, _, found in _files(security) if found}
     trusted = files.get("trusted-ca-file", [])
@@ -90,11 +90,11 @@ def _chain(shown: list[Summary], trusted: list[Summary]) -> Chain | None:
         with warnings.catch_warnings(action="ignore"):
             return chain_of([e.certificate for e in shown], [e.certificate for e in trusted])
     except (ValueError, TypeError, KeyError):
-        return None  # Only OpenSSL can parse it.
+        return None  # Only OpenSSL can parse this certificate.
 
 
 def certificate_metrics(files: Iterable[CertificateFile]) -> tuple[Figure, ...]:
-    """Return the expiry, the digests and the chain of each file, for /metrics."""
+    """Return metrics describing each certificate file's expiry time, digests and chain."""
     samples: list[Figure] = []
     for file in files:
         use = (file.listener, file.setting)
@@ -113,7 +113,7 @@ def expiry_of(security: TransportSecurity) -> float:
 
 
 def warn_of_weak_keys(security: TransportSecurity) -> None:
-    """Log the files with short RSA keys, which are accepted as in etcd."""
+    """Log a warning for each certificate file with a short RSA key. As in etcd, such keys are accepted."""
     for _, path, found in _files(security):
         if any(each.is_weak for each in found):
             structlog.get_logger().warning(

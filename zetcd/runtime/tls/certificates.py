@@ -1,4 +1,4 @@
-"""Checks a node's certificates before it starts, and makes self-signed ones if configured."""
+"""Validates a node's certificates before startup, and generates self-signed ones if auto-TLS is enabled."""
 
 from __future__ import annotations
 
@@ -15,7 +15,7 @@ from zetcd.config.urls import is_secure, names_file
 from zetcd.runtime.tls.certificate_files import warn_of_weak_keys
 from zetcd.runtime.tls.contexts import check_files, files_of
 
-#: etcd's log message for when auto-TLS is ignored because certificates are configured.
+#: The message that etcd logs when it ignores auto-TLS because certificates are configured.
 _IGNORED: Final = "ignoring {} auto TLS since certs given"
 
 
@@ -23,7 +23,7 @@ def with_certificates(config: Config) -> Config:
     """Check all certificates, generate self-signed ones where needed, and return the updated configuration.
 
     Raises:
-        ConfigError: a file cannot be used.
+        ConfigError: a TLS file is unreadable or invalid.
     """
     return _with_peer_certificates(_with_client_certificates(config))
 
@@ -38,7 +38,8 @@ def _with_client_certificates(config: Config) -> Config:
     )
     secure = list(filter(is_secure, urls))
     log = structlog.get_logger()
-    # Exclude the metrics URLs, which serve no keys. Probes and Prometheus usually have no certificate.
+    # Do not warn about the metrics URLs, since they expose no key-value data. Health probes and Prometheus usually have
+    # no client certificate.
     clear = [each for each in urls if each not in (*secure, *config.listen_metrics_urls)]
     if security.cert_file and clear:
         log.warning("certificates are not used for client URLs without TLS", urls=clear)
@@ -67,7 +68,7 @@ def _with_client_certificates(config: Config) -> Config:
 def _warn_of_unchecked(security: TransportSecurity, flag: str, urls: Sequence[str]) -> None:
     """Warn that client certificate authentication (``flag``) has no effect on URLs without TLS.
 
-    If a certificate is configured, another warning already covers these URLs.
+    The warning is skipped if a certificate is configured, because a separate warning covers that case.
     """
     for url in urls:
         if security.client_cert_auth and not security.cert_file and not is_secure(url):
@@ -86,7 +87,7 @@ def _with_peer_certificates(config: Config) -> Config:
     secure = list(filter(is_secure, config.listen_peer_urls))
     if security.auto_tls and security.cert_file:
         log.warning(_IGNORED.format("peer"))
-        # Configured certificates can be verified, so turn auto-TLS off.
+        # Disable auto-TLS, since explicitly configured certificates can be verified.
         security = replace(security, auto_tls=False)
     elif security.auto_tls and secure:
         security = _self_signed(config, security, "peer", secure)

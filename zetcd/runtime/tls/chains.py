@@ -1,6 +1,7 @@
-"""Traces the chain from a member's certificate to its CAs, for `zetcd.health.verdict.authorities`.
+"""Builds the chain from a member's certificate to its CAs, for use by `zetcd.health.verdict.authorities`.
 
-Only names and signatures are checked, because the result is used only to explain failures, never to admit a connection.
+Only names and signatures are checked. That is sufficient because the chain is used only to diagnose failures, never to
+accept a connection.
 """
 
 from __future__ import annotations
@@ -15,12 +16,12 @@ from cryptography.hazmat.primitives.serialization import Encoding, PublicFormat
 
 from zetcd.messages.state import Chain
 
-#: The limit on reported CAs, since a system bundle has hundreds.
+#: The maximum number of CAs to report. A system CA bundle contains hundreds.
 _LISTED_MAX: Final = 16
 
 
 def chain_of(shown: Sequence[x509.Certificate], trusted: Sequence[x509.Certificate]) -> Chain:
-    """Return digests of the chain's last issuer, of the trusted CAs that anchor it, and of all trusted CAs."""
+    """Build a certificate chain and return digests of its top issuer, its trust anchors and all trusted CAs."""
     chain = [shown[0]]
     for certificate in chain:
         issuers = (each for each in (*shown, *trusted) if _has_issued(each, certificate))

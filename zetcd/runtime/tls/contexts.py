@@ -1,11 +1,14 @@
-"""Builds TLS contexts from certificate files, decides who may connect, and notices changed files.
+"""Builds TLS contexts from certificate files, decides who may connect, and detects changes to the files.
 
-The rules are etcd's. If a CA file is configured or client certificates are required, every connection must present
-a certificate. It must have a valid chain, must not be revoked, and may have to carry an allowed name.
+Connections are accepted under the same rules as in etcd. If a CA file is configured or client certificates are
+required, every client must present a certificate. The certificate must have a valid chain and must not be revoked. If
+allowed names are configured, it must also match one of them.
 
 Invariants
-    - A context is never partly loaded. If new files do not match each other, the old context stays in use.
-    - Every connection makes a full handshake (no tickets), so a revoked client cannot resume a session.
+    - A context is never partially loaded. If the new files are inconsistent with each other, the old context remains in
+      use.
+    - Session tickets are disabled and every connection performs a full handshake, so a client whose certificate has
+      been revoked cannot resume a session.
 """
 
 from __future__ import annotations
@@ -34,12 +37,13 @@ from zetcd.runtime.tls.openssl import (
 from zetcd.runtime.tls.unusable_files import UnusableFile, naming, revoked_serials
 
 _VERSIONS: Final = {"TLS1.2": ssl.TLSVersion.TLSv1_2, "TLS1.3": ssl.TLSVersion.TLSv1_3}
-#: ALPN protocols in order of preference, since some gRPC clients offer both. HTTP/2 serves plain requests too.
+#: ALPN protocols, in order of preference. HTTP/2 comes first because some gRPC clients offer both, and non-gRPC
+#: requests can be served over HTTP/2 as well.
 CLIENT_PROTOCOLS: Final = ("h2", "http/1.1")
-#: ALPN protocols of listeners that speak no gRPC.
+#: ALPN protocols for listeners that do not serve gRPC.
 HTTP_PROTOCOLS: Final = ("http/1.1",)
 
-#: A decoded certificate, as `ssl` returns it.
+#: A decoded certificate in the format returned by the `ssl` module.
 PeerCertificate = dict[str, object]
 #: A file's ctime, size and inode. The ctime also reflects chmod and chown.
 _FileVersion = tuple[int, int, int]
@@ -47,7 +51,7 @@ _FileVersion = tuple[int, int, int]
 
 @dataclass(frozen=True, slots=True)
 class Admission:
-    """The rules that a client certificate must meet in addition to having a valid chain."""
+    """The requirements that a client certificate must meet in addition to having a valid chain."""
 
     is_certificate_needed: bool
     allowed_cn: tuple[str, ...]
@@ -56,7 +60,7 @@ class Admission:
     revoked: frozenset[int]
 
     def refusal_of(self, connection: ssl.SSLObject) -> str:
-        """Return why a connection is refused; empty if it is accepted."""
+        """Return the reason for rejecting a connection, or an empty string if it is accepted."""
         failure = failure_of(connection)
         if failure:
             return failure
@@ -66,7 +70,7 @@ class Admission:
             return f"tls: failed to parse certificate: {error}"
 
     def is_revoked(self, connection: ssl.SSLObject) -> bool:
-        """Whether the peer sent a certificate that is revoked, or cannot be checked for revocation."""
+        """Return whether the peer sent a certificate that has been revoked or cannot be checked for revocation."""
         try:
             return bool(self.revoked and self.revoked & shown_serials(connection))
         except (ValueError, ssl.SSLError):
@@ -76,31 +80,31 @@ class Admission:
         certificate = cast(PeerCertificate | None, connection.getpeercert())
         if certificate:
             if self.is_revoked(connection):
-                return "the certificate of the client, or of one of its authorities, is revoked"
+                return "the client certificate or a CA certificate in its chain has been revoked"
             misuse = use_refusal(connection)
             if misuse:
                 return misuse
         return self.refusal(certificate)
 
     def refusal(self, certificate: PeerCertificate | None) -> str:
-        """Return why a connection with this certificate is refused; empty if it is accepted."""
+        """Return the reason for rejecting a certificate, or an empty string if it is accepted."""
         if not certificate:
             return "no certificate" if self.is_certificate_needed else ""
         if int(str(certificate.get("serialNumber", "0")), 16) in self.revoked:
-            return "the certificate is revoked"
+            return "the certificate has been revoked"
         names = _common_names(certificate)
         if self.allowed_cn and not set(names) & set(self.allowed_cn):
             return f"client certificate authentication failed: common name {names} is not allowed"
         if self.allowed_hostname and not any(
             is_for_host(certificate, host) for host in self.allowed_hostname
         ):
-            return "client certificate authentication failed: it is not valid for any allowed host name"
+            return "client certificate authentication failed: the certificate is not valid for any allowed host name"
         return ""
 
 
 @dataclass(frozen=True, slots=True)
 class ServerSide:
-    """The TLS context and admission rules of a listener."""
+    """A listener's TLS context and its rules for accepting client certificates."""
 
     context: ssl.SSLContext
     admission: Admission
@@ -112,7 +116,8 @@ def server_side(
     """Return the TLS context and admission rules for a listener.
 
     Raises:
-        OSError: a file cannot be used (`UnusableFile`), or OpenSSL refuses something (`ssl.SSLError`).
+        OSError: a file is unreadable or invalid (`UnusableFile`), or OpenSSL rejected the configuration
+            (`ssl.SSLError`).
     """
     context = ssl.SSLContext(ssl.PROTOCOL_TLS_SERVER)
     _set_up(context, config)
@@ -121,7 +126,7 @@ def server_side(
     context.set_alpn_protocols(list(protocols))
     context.options |= ssl.OP_NO_TICKET | ssl.OP_NO_RENEGOTIATION | ssl.OP_CIPHER_SERVER_PREFERENCE
     context.num_tickets = 0
-    # `Handshake` sends the TLS alert to a refused client, and allows the client's address to be logged.
+    # `Handshake` ensures that a rejected client receives the TLS alert and that its address can be logged.
     context.sslobject_class = Handshake
     admission = admission_of(security)
     if admission.is_certificate_needed:
@@ -134,7 +139,7 @@ def server_side(
 
 
 def admission_of(security: TransportSecurity) -> Admission:
-    """Return the admission rules. Raises the same errors as `server_side`."""
+    """Return the rules for accepting client certificates. Raise the same errors as `server_side`."""
     with naming(security, "client_crl_file"):
         revoked = revoked_serials(security.client_crl_file)
     return Admission(
@@ -148,10 +153,10 @@ def admission_of(security: TransportSecurity) -> Admission:
 def client_side(
     config: Config, security: TransportSecurity, protocols: Iterable[str] = ()
 ) -> ssl.SSLContext:
-    """Return the context for connections to other members. Raises the same errors as `server_side`."""
+    """Return the TLS context for connecting to other members. Raise the same errors as `server_side`."""
     context = ssl.SSLContext(ssl.PROTOCOL_TLS_CLIENT)
     _set_up(context, config)
-    # As in etcd, a certificate without alternative names matches no host.
+    # As in etcd, a certificate with no subject alternative names does not match any host.
     context.hostname_checks_common_name = False
     certificate = "client_cert_file" if security.client_cert_file else "cert_file"
     key = "client_key_file" if security.client_key_file else "key_file"
@@ -190,8 +195,8 @@ def _set_up(context: ssl.SSLContext, config: Config) -> None:
         context.maximum_version = _VERSIONS[config.tls_max_version]
     ciphers = openssl_ciphers(config.cipher_suites)
     if ssl.OPENSSL_VERSION_INFO >= (3,):
-        # As in Go, accept RSA keys from 1024 bits, but refuse SHA-1. Older OpenSSL versions allow SHA-1 at this
-        # security level.
+        # Match Go by accepting RSA keys of 1024 bits or more while rejecting SHA-1. This requires OpenSSL 3, because
+        # older versions allow SHA-1 at this security level.
         ciphers = ciphers or ":".join(each["name"] for each in context.get_ciphers())
         ciphers += ":@SECLEVEL=1"
     if ciphers:
@@ -199,11 +204,11 @@ def _set_up(context: ssl.SSLContext, config: Config) -> None:
 
 
 def _no_password() -> NoReturn:
-    """Refuse a password-protected key, for which OpenSSL would prompt on the terminal."""
-    raise OSError("the private key has a password")
+    """Reject a password-protected key instead of letting OpenSSL prompt for the password on the terminal."""
+    raise OSError("the private key is password-protected")
 
 
-# --- names in certificates ----------------------------------------------------------------------
+# --- certificate names --------------------------------------------------------------------------
 
 
 def _common_names(certificate: PeerCertificate) -> tuple[str, ...]:
@@ -213,20 +218,20 @@ def _common_names(certificate: PeerCertificate) -> tuple[str, ...]:
 
 
 def common_name(certificate: PeerCertificate) -> str:
-    """Return a certificate's common name, or an empty string if it has none or several."""
+    """Return a certificate's common name, or an empty string if it does not have exactly one."""
     names = _common_names(certificate)
     return names[0] if len(names) == 1 else ""
 
 
 def alternative_names(certificate: PeerCertificate, kind: str) -> tuple[str, ...]:
-    """Return a certificate's alternative names of one kind, such as ``DNS`` or ``IP Address``."""
+    """Return a certificate's subject alternative names of the given type, such as ``DNS`` or ``IP Address``."""
     names = certificate.get("subjectAltName", ())
     assert isinstance(names, tuple)
     return tuple(name.strip() for each, name in names if each == kind)
 
 
 def is_for_host(certificate: PeerCertificate, host: str) -> bool:
-    """Return whether a certificate's alternative names match a host."""
+    """Return whether any of a certificate's subject alternative names matches ``host``."""
     try:
         address = ipaddress.ip_address(host)
     except ValueError:
@@ -238,12 +243,12 @@ def _is_address(name: str, address: ipaddress.IPv4Address | ipaddress.IPv6Addres
     try:
         return ipaddress.ip_address(name) == address
     except ValueError:
-        # `ssl` returns "<invalid>" for an address that has neither the IPv4 nor the IPv6 length.
+        # `ssl` returns "<invalid>" for an address whose length is wrong for both IPv4 and IPv6.
         return False
 
 
 def _matches(pattern: str, host: str) -> bool:
-    """Compare host names. A wildcard matches the whole first label."""
+    """Return whether a host name matches a pattern. A wildcard matches the entire leftmost label."""
     pattern, host = pattern.lower().rstrip("."), host.lower().rstrip(".")
     if not pattern.startswith("*."):
         return pattern == host
@@ -251,7 +256,7 @@ def _matches(pattern: str, host: str) -> bool:
     return bool(first and dot) and rest == pattern[2:]
 
 
-# --- files that change --------------------------------------------------------------------------
+# --- file change detection ----------------------------------------------------------------------
 
 
 @dataclass(slots=True)
@@ -286,7 +291,7 @@ def _version_of(path: str) -> _FileVersion | None:
 
 
 def files_of(security: TransportSecurity) -> tuple[str, ...]:
-    """Return the paths of the files in a TLS section of the configuration."""
+    """Return the paths of all files referenced by a TLS configuration section."""
     return tuple(
         filter(
             None,
@@ -305,16 +310,16 @@ def files_of(security: TransportSecurity) -> tuple[str, ...]:
 def check_files(
     config: Config, security: TransportSecurity, section: str, *, connects: bool = False
 ) -> None:
-    """Refuse files that cannot be used, before anything is started.
+    """Validate the files in a TLS configuration section before the node starts.
 
     Args:
         config: the node's configuration.
-        security: the section.
-        section: the section's name.
+        security: the TLS section to validate.
+        section: the section's name, for use in error messages.
         connects: whether the files are also used for outgoing connections.
 
     Raises:
-        ConfigError: a file is unusable; the message names the setting, the file and the problem.
+        ConfigError: a file is unreadable or invalid. The message identifies the setting, the file and the problem.
     """
     try:
         if security.cert_file:
@@ -333,10 +338,10 @@ def check_files(
 
 
 def shown_serials(connection: ssl.SSLObject) -> frozenset[int]:
-    """Return the serial numbers of every certificate that the other end has sent.
+    """Return the serial numbers of all certificates presented by the peer.
 
-    The certificates are parsed by OpenSSL, which has already verified them. A stricter parser would refuse some that Go
-    accepts.
+    The certificates are parsed by OpenSSL, which has already verified them. A stricter parser would reject some
+    certificates that Go accepts.
 
     Raises:
         ValueError, ssl.SSLError: a certificate cannot be decoded.
@@ -346,7 +351,10 @@ def shown_serials(connection: ssl.SSLObject) -> frozenset[int]:
 
 
 def use_refusal(connection: ssl.SSLObject) -> str:
-    """Return why a verified connection's certificates do not permit this use, or an empty string if they do."""
+    """Check that the verified chain's extended key usages permit the peer's role (client or server).
+
+    Return an error message if the check fails, or an empty string if it passes.
+    """
     chain = connection._sslobj.get_verified_chain() or ()  # type: ignore[attr-defined]
     wanted = ANY_USAGE | (CLIENT_USAGE if connection.server_side else SERVER_USAGE)
     if all(key_usages(each.public_bytes(_ssl.ENCODING_DER)) & wanted for each in chain):

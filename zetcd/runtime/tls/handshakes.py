@@ -1,8 +1,8 @@
-"""Handles failed TLS handshakes, so that the client gets an alert and the server can log its address and the cause.
+"""Handles failed TLS handshakes so that the client gets an alert and the server can log the details.
 
-When a handshake fails, an event loop drops the connection together with OpenSSL's alert for the client, and does
-not report the client's address. This module lets such a handshake appear to complete. The resulting connection
-carries no data, and the accepting code refuses it with the reason from `failure_of`.
+Normally, when a handshake fails, the event loop drops the connection without sending OpenSSL's alert to the client or
+reporting the client's address. To avoid this, a failed handshake is made to appear successful. The resulting connection
+carries no data, and the listener rejects it with the reason returned by `failure_of`.
 """
 
 from __future__ import annotations
@@ -10,10 +10,11 @@ from __future__ import annotations
 import ssl
 from typing import Final
 
-#: How long a refused client has to read its alert before the connection is closed.
+#: How long to keep a rejected connection open so that the client can read the TLS alert.
 FAREWELL_SECONDS: Final = 0.5
 
-#: Go's error text for each OpenSSL reason. The ``ALERT`` reasons are alerts that the client has sent.
+#: Maps OpenSSL reason codes to the equivalent Go error messages. Codes containing ``ALERT`` represent alerts sent by
+#: the client.
 _REASONS: Final = {
     "HTTP_REQUEST": "tls: first record does not look like a TLS handshake",
     "WRONG_VERSION_NUMBER": "tls: first record does not look like a TLS handshake",
@@ -21,23 +22,27 @@ _REASONS: Final = {
     "TLSV1_ALERT_UNKNOWN_CA": "remote error: tls: unknown certificate authority",
     "SSLV3_ALERT_BAD_CERTIFICATE": "remote error: tls: bad certificate",
 }
-#: Hints for OpenSSL's unclear verification errors 18 (self-signed) and 7 (bad signature).
+#: Hints for two OpenSSL verification errors that can be misleading: 18 (self-signed) and 7 (bad signature).
 _HINTS: Final = {
-    18: " (or it has its authority's subject and no authority key identifier: reissue it with one of its own)",
-    7: " (another authority of the same name may have signed it)",
+    18: (
+        " (or the certificate has the same subject as its CA and no authority key identifier; if so, "
+        "reissue it with a different subject)"
+    ),
+    7: " (the certificate may have been signed by a different CA with the same name)",
 }
 
 
 class Handshake(ssl.SSLObject):
-    """The server's side of a TLS connection. After a failed handshake it stays open, but reads nothing."""
+    """The server side of a TLS connection. It remains open after a failed handshake, but returns no data."""
 
     failure: ssl.SSLError | ValueError | None = None
 
     def do_handshake(self) -> None:
-        """Continue the handshake. A failure is recorded instead of raised."""
+        """Continue the handshake, recording any failure instead of raising it."""
         try:
             super().do_handshake()
-            # Decode the certificate now, because the event loop does so next and cannot handle a failure.
+            # Decode the certificate here to catch any error. The event loop decodes it next and cannot handle a
+            # failure.
             super().getpeercert()
         except (ssl.SSLWantReadError, ssl.SSLWantWriteError):
             raise
@@ -45,7 +50,7 @@ class Handshake(ssl.SSLObject):
             self.failure = error
 
     def getpeercert(self, binary_form: bool = False) -> object:  # type: ignore[override]
-        """Return the client's certificate; None after a failure."""
+        """Return the client's certificate, or None if the handshake failed."""
         return None if self.failure else super().getpeercert(binary_form)
 
     def read(self, size: int = 1024, buffer: object = None) -> object:  # type: ignore[override]
@@ -55,13 +60,13 @@ class Handshake(ssl.SSLObject):
         return super().read(size, buffer)  # type: ignore[arg-type]
 
     def unwrap(self) -> None:
-        """Shut TLS down, unless the handshake failed and an alert was already sent."""
+        """Shut down the TLS layer, unless the handshake failed and an alert has already been sent."""
         if not self.failure:
             super().unwrap()
 
 
 def failure_of(connection: ssl.SSLObject) -> str:
-    """Return why a handshake failed, or an empty string if it succeeded."""
+    """Return the reason for a failed handshake, or an empty string if the handshake succeeded."""
     failure = connection.failure if isinstance(connection, Handshake) else None
     if failure is None:
         return ""

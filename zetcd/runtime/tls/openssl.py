@@ -1,6 +1,7 @@
-"""Makes OpenSSL verify certificates as Go does, with calls that Python's `ssl` does not offer.
+"""Makes OpenSSL verify certificates the way Go does, using functions that Python's `ssl` does not expose.
 
-If OpenSSL is statically linked into the interpreter, these calls are unavailable, and OpenSSL's stricter rules apply.
+If OpenSSL is statically linked into the interpreter, its functions cannot be called directly, and its stricter default
+rules apply.
 """
 
 from __future__ import annotations
@@ -13,12 +14,12 @@ from ctypes import POINTER, c_char_p, c_int, c_long, c_uint32, c_void_p
 from functools import cache
 from typing import Final
 
-#: Bits of `key_usages`: XKU_SSL_SERVER, XKU_SSL_CLIENT, XKU_ANYEKU.
+#: The flags returned by `key_usages`. They correspond to XKU_SSL_SERVER, XKU_SSL_CLIENT and XKU_ANYEKU.
 SERVER_USAGE: Final = 0x1
 CLIENT_USAGE: Final = 0x2
 ANY_USAGE: Final = 0x100
 
-#: OpenSSL's parameter name and trust setting for verifying clients, and for verifying servers.
+#: OpenSSL's (parameter set name, trust setting) pairs for verifying clients and servers, respectively.
 _SETTINGS: Final = ((b"ssl_client", 2), (b"ssl_server", 3))
 #: X509_PURPOSE_ANY.
 _ANY_PURPOSE: Final = 7
@@ -42,7 +43,7 @@ _FUNCTIONS: Final = {
     "SSL_CTX_get_cert_store": (c_void_p, (c_void_p,)),
     "X509_STORE_set_check_issued": (None, (c_void_p, _CheckIssued)),
 }
-#: In these versions the SSL_CTX pointer is the first field of an `ssl.SSLContext`.
+#: Whether this interpreter is known to store the SSL_CTX pointer as the first field of `ssl.SSLContext`.
 _KNOWS_LAYOUT: Final = sys.implementation.name == "cpython" and sys.version_info < (3, 15)
 
 
@@ -60,9 +61,9 @@ def _library() -> ctypes.CDLL | None:
 
 @cache
 def allow_any_usage() -> bool:
-    """Disable OpenSSL's check of extended key usages in this process; return False if that is not possible.
+    """Disable OpenSSL's extended key usage check for this process, and return whether that succeeded.
 
-    OpenSSL refuses ``anyExtendedKeyUsage``, which Go accepts.
+    OpenSSL's check rejects ``anyExtendedKeyUsage``, whereas Go accepts it.
     """
     library = _library()
     if library is None:
@@ -83,11 +84,11 @@ def allow_any_usage() -> bool:
 def key_usages(der: bytes) -> int:
     """Return a certificate's extended key usages as a bit mask.
 
-    All bits are set if the certificate lists no usages, and none if it is invalid.
+    If the certificate lists no usages, all bits are set. If the certificate is invalid, the result is 0.
     """
     library = _library()
     if library is None:
-        # Without the library calls, OpenSSL has already checked the usages during the handshake.
+        # OpenSSL's own key usage check could not be disabled, so it has already run during the handshake.
         return ANY_USAGE
     certificate = library.d2i_X509(None, ctypes.byref(c_char_p(der)), len(der))
     usages: int = library.X509_get_extended_key_usage(certificate) if certificate else 0
@@ -97,7 +98,10 @@ def key_usages(der: bytes) -> int:
 
 
 def choose_issuers_by_signature(context: ssl.SSLContext) -> None:
-    """Make a context try all CAs with the same name. By default, it tries only one unless key identifiers differ."""
+    """Make a context try every CA with a matching name when it looks for a certificate's issuer.
+
+    By default, OpenSSL tries only one of them unless their key identifiers differ.
+    """
     library = _library()
     if library is not None and _KNOWS_LAYOUT:
         handle = c_void_p.from_address(id(context) + object.__basicsize__)
@@ -105,7 +109,7 @@ def choose_issuers_by_signature(context: ssl.SSLContext) -> None:
 
 
 def _is_issuer(_context: int, certificate: int, issuer: int) -> bool:
-    """Decide whether a candidate CA issued a certificate. OpenSSL still verifies the finished chain."""
+    """Return whether a candidate CA issued a certificate. OpenSSL still verifies the complete chain later."""
     library = _library()
     assert library is not None
     library.ERR_set_mark()

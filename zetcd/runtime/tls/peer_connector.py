@@ -1,4 +1,7 @@
-"""Connects to another member and verifies it, using its host name or the address that it last connected from."""
+"""Opens and verifies connections to other members.
+
+A member is reached either by its host name or at the address that it last connected from.
+"""
 
 from __future__ import annotations
 
@@ -17,16 +20,18 @@ from zetcd.runtime.peers.times import PeerTimes
 from zetcd.runtime.tls.contexts import Admission
 from zetcd.runtime.tls.peer_hosts import PROTOCOL, PeerHosts
 
-UNWELCOME: Final = "it ended the connection at once: it may not accept this member's certificate"
-STRANGER: Final = "it does not speak zetcd's peer protocol: is it a member of etcd, or a client?"
+UNWELCOME: Final = "the peer closed the connection immediately, possibly because it rejected this member's certificate"
+STRANGER: Final = (
+    "the remote end does not support zetcd's peer protocol; it may be an etcd member or a client"
+)
 
 
 class Refused(Exception):
-    """A connection was refused. The message gives the reason."""
+    """Raised when a peer connection is rejected. The message gives the reason."""
 
 
 class PeerConnector:
-    """Makes the connections of one relay to other members."""
+    """Opens a relay's outgoing connections to other members."""
 
     def __init__(self, names: NameCache, hosts: PeerHosts, times: PeerTimes) -> None:
         self._names = names
@@ -39,9 +44,9 @@ class PeerConnector:
         """Connect to a member, with TLS if ``context`` is given.
 
         Raises:
-            Refused: one side does not accept the other.
-            OSError: it cannot be reached, or its certificate is not valid.
-            ValueError: its host or its first line is invalid.
+            Refused: one side rejected the other.
+            OSError: the member is unreachable or its certificate is invalid.
+            ValueError: the member's host name or the first line that it sent is invalid.
         """
         if context is not None and destination.channel is Channel.RAFT:
             far = await self._at_source(destination, context, admission)
@@ -56,7 +61,10 @@ class PeerConnector:
     async def _at_source(
         self, destination: Destination, context: ssl.SSLContext, admission: Admission
     ) -> PipedEnd | None:
-        """Connect to the address that the member last connected from, unless its name already resolves to it."""
+        """Try to reach a member at the address that it last connected from.
+
+        The attempt is skipped if the member's host name already resolves to that address.
+        """
         host = destination.host
         address = self._hosts.address_of(host)
         if not address or address in self._names.known(host):
@@ -67,7 +75,8 @@ class PeerConnector:
                 connection = await _connected(address, destination.port)
             async with asyncio.timeout(self._times.stall):
                 far = await _opened(connection, destination, context)
-                # Check the announced hosts, because a shared certificate does not identify the member.
+                # Check the host names that the peer announces. The certificate alone does not identify the peer,
+                # because several members may share it.
                 if host in await self._check(far, destination, admission):
                     return far
                 far.transport.abort()
@@ -80,18 +89,19 @@ class PeerConnector:
         seconds = min(self._times.dial, self._times.stall / (len(addresses) + 1))
         for number, address in enumerate(addresses, 1):
             try:
-                # Limit the time for each address, so that an unresponsive one leaves time for the others.
+                # Apply a per-address timeout, so that one unresponsive address cannot use up the time available for the
+                # others.
                 async with asyncio.timeout(seconds):
                     return await _connected(address, destination.port)
             except OSError:
                 if number == len(addresses):
                     raise
-        raise AssertionError("there is an address, or an error")
+        raise AssertionError("name resolution must return at least one address or raise an error")
 
     async def _check(
         self, far: PipedEnd, destination: Destination, admission: Admission
     ) -> list[str]:
-        """Verify a member, and return the hosts that it announces. On failure, close the connection and raise."""
+        """Verify a member and return the host names that it announces. Close the connection if this fails."""
         transport = far.transport
         try:
             end_if_stalled(transport.get_extra_info("socket"), self._times)
@@ -120,14 +130,15 @@ async def _opened(
             server_hostname=None if context is None else destination.host,
         )
     finally:
-        # The transport owns the descriptor now. If a connection ends just as it is made, uvloop does not detach the
-        # socket, which would later close the same number after another file has reused it.
+        # The transport now owns the file descriptor. If the connection closes right after it is established, uvloop
+        # does not detach the socket object. That object would later close the descriptor again, possibly after its
+        # number had been reused for another file.
         connection.detach()
     return far
 
 
 async def _connected(address: str, port: int) -> socket.socket:
-    """Return a connection to an address; raises OSError."""
+    """Open a TCP connection to an address, or raise OSError."""
     family, target = socket_address(address, port)
     connection = socket.socket(family, socket.SOCK_STREAM)
     connection.setblocking(False)
@@ -148,7 +159,7 @@ def channel_of(transport: asyncio.BaseTransport) -> Channel | None:
 
 
 def end_if_stalled(connection: socket.socket, times: PeerTimes) -> None:
-    """Make TCP end a connection whose link has died silently."""
+    """Configure TCP to drop the connection if the network link fails silently."""
     with suppress(OSError):
         keep_alive(connection)
         connection.setsockopt(socket.IPPROTO_TCP, socket.TCP_USER_TIMEOUT, int(times.stall * 1000))

@@ -1,11 +1,12 @@
-"""Remembers the addresses that members connect from, for use until DNS has caught up.
+"""Remembers each peer's source address, so that the peer can be reached while its DNS record is stale.
 
-A recreated pod has a new address, but DNS may return the old one for half a minute. Members that both support
-`PROTOCOL` therefore start a connection by each sending a line with the hosts of their peer URLs. A host's source
-address is then tried before its name, and forgotten if it fails.
+When a pod is recreated, it gets a new address, but DNS may keep returning the old one for half a minute. To work around
+this, two members that both support `PROTOCOL` begin each connection by exchanging a line that lists the host names in
+their peer URLs. Later connections to one of those hosts try the remembered source address before using DNS. The address
+is discarded if it does not work.
 
-Invariant: a remembered address is used only if the member at that address announces the host, and has a certificate for
-it.
+Invariant: a remembered address is used only if the member at that address announces the expected host name and presents
+a certificate that is valid for that name.
 """
 
 from __future__ import annotations
@@ -17,16 +18,17 @@ from zetcd.config.urls import PEER_SCHEMES, is_secure, parse_url
 from zetcd.runtime.peers.piped_connection import PipedEnd
 from zetcd.runtime.peers.routes import Channel
 
-#: The ALPN protocol for a Raft connection that starts by exchanging host names. Versions before 0.3.0 lack it.
+#: The ALPN protocol for Raft connections that begin with an exchange of host names. It is not supported before version
+#: 0.3.0.
 PROTOCOL: Final = f"{Channel.RAFT.protocol}-hosts"
 _OWN_HOSTS_MAX: Final = 4
 _LINE_BYTES_MAX: Final = _OWN_HOSTS_MAX * 256
-#: The limit on remembered hosts, which exceeds the size of any cluster.
+#: The maximum number of hosts to remember. No real cluster reaches this limit.
 _HOSTS_MAX: Final = 256
 
 
 def own_hosts(config: Config) -> tuple[str, ...]:
-    """Return the names at which other members reach this one with TLS."""
+    """Return the host names that peers use to connect to this member over TLS."""
     urls = filter(is_secure, config.initial_advertise_peer_urls)
     addresses = [parse_url(url, PEER_SCHEMES) for url in urls]
     return tuple(each.host for each in addresses if each.is_name)[:_OWN_HOSTS_MAX]
@@ -40,11 +42,13 @@ class PeerHosts:
         self._addresses: dict[str, str] = {}
 
     async def exchange(self, end: PipedEnd) -> list[str]:
-        """Send this member's hosts, and return the peer's. The result is empty without `PROTOCOL` support.
+        """Send this member's host names and return the peer's.
+
+        Return an empty list if the peer does not support `PROTOCOL`.
 
         Raises:
-            ConnectionError: the connection has ended.
-            ValueError: the other side sent no such line.
+            ConnectionError: the connection was closed.
+            ValueError: the peer did not send a valid line of host names.
         """
         if end.transport.get_extra_info("ssl_object").selected_alpn_protocol() != PROTOCOL:
             return []
@@ -52,7 +56,7 @@ class PeerHosts:
         return (await end.read_line(_LINE_BYTES_MAX)).decode().split()[:_OWN_HOSTS_MAX]
 
     def remember(self, hosts: list[str], address: str) -> None:
-        """Record that a member with these hosts has connected from ``address``."""
+        """Record that the member with these host names has connected from ``address``."""
         for host in hosts:
             self.forget(host)
             if len(self._addresses) >= _HOSTS_MAX:
@@ -64,5 +68,5 @@ class PeerHosts:
         return self._addresses.get(host, "")
 
     def forget(self, host: str) -> None:
-        """Forget a host's address, so that its name is resolved instead."""
+        """Discard the remembered address for a host, so that future connections use DNS."""
         self._addresses.pop(host, None)

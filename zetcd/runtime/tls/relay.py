@@ -4,13 +4,13 @@
                 ├──────────► relay ════ TLS, one per connection ════► relay ────┤
     snapshot ───┘            checks the server            checks the client     └──► snapshot
 
-Each connection carries one channel, which its ALPN protocol identifies. Heartbeats therefore never queue behind a
-snapshot, and members need only one port. Certificates follow etcd's rules (`runtime.tls`). They are reloaded when they
-change, and then apply to new connections.
+Each connection carries a single channel, identified by its ALPN protocol. As a result, heartbeats never queue behind a
+snapshot, and members need only one peer port. Certificates are verified according to etcd's rules (see `runtime.tls`).
+When the certificate files change, they are reloaded and used for new connections.
 
 Invariants
-    - No byte is passed on before both sides have been checked.
-    - Handshakes, lookups and closes all have time limits.
+    - No data is forwarded until both sides have been verified.
+    - Every handshake, DNS lookup and connection shutdown has a timeout.
 """
 
 from __future__ import annotations
@@ -66,16 +66,17 @@ from zetcd.runtime.tls.peer_hosts import PROTOCOL, PeerHosts, own_hosts
 from zetcd.runtime.tls.renewal import renewals
 from zetcd.telemetry.rate_limited_log import RateLimitedLog
 
-#: The time limit for a local actor's SOCKS5 request, which normally arrives immediately.
+#: How long to wait for a local actor's SOCKS5 request. It normally arrives immediately.
 _REQUEST_SECONDS: Final = 30.0
-#: The limit on a listener's unfinished handshakes, so that unauthenticated clients cannot exhaust resources.
+#: The maximum number of concurrent handshakes per listener. This prevents unauthenticated clients from exhausting
+#: resources.
 _PENDING_MAX: Final = 256
-#: Limit on connections from other members: about twenty for each of fifty members.
+#: The maximum number of incoming peer connections. This allows for fifty members with about twenty connections each.
 _INBOUND_MAX: Final = 1024
-#: The pause after a failed accept, which usually means that the process is out of descriptors.
+#: How long to pause after accept fails. A failure usually means that the process has run out of file descriptors.
 _ACCEPT_PAUSE_SECONDS: Final = 0.1
 _BACKLOG: Final = 128
-#: How long open connections may take to flush their data when the relay stops.
+#: How long to wait for open connections to flush their data when the relay shuts down.
 _FAREWELL_SECONDS: Final = 0.2
 
 
@@ -90,7 +91,7 @@ class _Credentials:
 
 
 def _read_credentials(config: Config) -> _Credentials:
-    """Read the certificate files. Raises the same errors as `server_side`."""
+    """Load the certificate files. Raise the same errors as `server_side`."""
     security = config.peer_transport_security
     server = None
     if any(map(is_secure, config.listen_peer_urls)):
@@ -109,11 +110,13 @@ class PeerRelay:
     """Manages all TLS connections between this member and its peers."""
 
     def __init__(self, config: Config, defects: Defects | None = None) -> None:
-        """Read the certificates and bind the peer port; ``defects`` gets the unexpected errors of connections.
+        """Load the certificates and bind the peer port.
+
+        Unexpected errors on individual connections are reported to ``defects``.
 
         Raises:
-            OSError: a certificate cannot be used.
-            PortInUse: another process listens there.
+            OSError: a certificate is unreadable or invalid.
+            PortInUse: another process is already listening on the peer port.
         """
         assert config.peer_tunnel is not None
         self._config = config
@@ -133,7 +136,7 @@ class PeerRelay:
         self._times = PeerTimes.of(config)
         self._connector = PeerConnector(self._names, self._hosts, self._times)
         self._warnings = RateLimitedLog()
-        #: All open connection ends.
+        #: All open connections, both to local actors and to peers.
         self._ends: set[PipedEnd] = set()
         self._drained: asyncio.Future[None] | None = None
         #: The established connections with other members.
@@ -151,11 +154,11 @@ class PeerRelay:
         }
 
     def certificates(self) -> tuple[CertificateFile, ...]:
-        """Return which certificates are in use, and when they expire."""
+        """Return details of the certificates currently in use, including their expiry times."""
         return self._credentials.files
 
     async def serve(self) -> None:
-        """Relay traffic until cancelled. Errors that are not specific to one connection are raised."""
+        """Relay traffic until canceled. Errors that are not specific to one connection propagate to the caller."""
         for listener in self._listeners:
             listener.socket.listen(_BACKLOG)
         async with asyncio.TaskGroup() as group:
@@ -165,7 +168,7 @@ class PeerRelay:
                 group.create_task(self._accept(group, listener.socket, is_inbound=True))
 
     async def close(self) -> None:
-        """Close the listeners, and close open connections once their buffered data is sent."""
+        """Close the listeners, then flush and close all open connections."""
         for listener in self._listeners:
             listener.socket.close()
         self._entrance.close()
@@ -189,7 +192,7 @@ class PeerRelay:
         def carried(task: asyncio.Task[None], accepted: socket.socket) -> None:
             pending.release()
             if task.cancelled():
-                # Close the socket here, because its task may never have started.
+                # Close the socket here, because the task may have been canceled before it started.
                 accepted.close()
 
         while True:
@@ -230,10 +233,10 @@ class PeerRelay:
     def _close_if_revoked(self, transport: asyncio.Transport) -> None:
         tls = transport.get_extra_info("ssl_object")
         if tls is not None and self._credentials.admission.is_revoked(tls):
-            self._warn("closed a peer connection", "its certificate is revoked")
+            self._warn("closed a peer connection", "the peer's certificate has been revoked")
             transport.abort()
 
-    # --- from other members -----------------------------------------------------------------------
+    # --- incoming connections ---------------------------------------------------------------------
 
     async def _carry_in(self, accepted: socket.socket, end: PipedEnd) -> None:
         try:
@@ -255,9 +258,9 @@ class PeerRelay:
         await self._hand_in(end, channel)
 
     async def _welcome(self, accepted: socket.socket, end: PipedEnd, address: str) -> Channel:
-        """Return the channel that a member requests, or raise an error if the member is refused."""
+        """Authenticate an incoming peer and return the channel it requested. Raise an error if it is rejected."""
         server = self._credentials.server
-        assert server is not None, "there is a listener"
+        assert server is not None, "a TLS listener must have a server context"
         transport, _ = await asyncio.get_running_loop().connect_accepted_socket(
             lambda: end,
             accepted,
@@ -268,14 +271,17 @@ class PeerRelay:
         channel = channel_of(transport)
         reason = await self._refusal(server.admission, transport, address)
         if reason or channel is None:
-            # Delay the close, so that the client can read its alert.
+            # Delay closing the connection so that the client can read the TLS alert.
             asyncio.get_running_loop().call_later(FAREWELL_SECONDS, transport.abort)
             raise Refused(reason or STRANGER)
         await self._learn_hosts(end, address)
         return channel
 
     async def _learn_hosts(self, end: PipedEnd, address: str) -> None:
-        """Record which hosts connect from ``address``. Raises `TimeoutError` or errors of `PeerHosts.exchange`."""
+        """Exchange host names with a peer, and associate the peer's names with ``address``.
+
+        May raise `TimeoutError` or any error raised by `PeerHosts.exchange`.
+        """
         try:
             async with asyncio.timeout(self._times.stall):
                 self._hosts.remember(await self._hosts.exchange(end), address)
@@ -286,17 +292,17 @@ class PeerRelay:
     async def _refusal(
         self, admission: Admission, transport: asyncio.BaseTransport, address: str
     ) -> str:
-        """Return why an incoming connection is refused; empty if it is accepted."""
+        """Return the reason for rejecting an incoming connection, or an empty string if it is accepted."""
         reason = admission.refusal_of(transport.get_extra_info("ssl_object"))
         certificate = _certificate(transport)
         if not reason and certificate and not self._security.skip_client_san_verification:
             reason = await self._checks.refusal(certificate, address)
         if not reason and len(self._inbound) >= _INBOUND_MAX:
-            reason = f"there are {_INBOUND_MAX} connections of members already"
+            reason = f"the limit of {_INBOUND_MAX} incoming peer connections has been reached"
         return reason
 
     async def _hand_in(self, end: PipedEnd, channel: Channel) -> None:
-        """Connect an incoming peer connection to the local actor that handles its channel."""
+        """Forward an incoming peer connection to the local actor that handles its channel."""
         near = PipedEnd()
         path = inbound_path(self._config.pipe_dir(), channel)
         try:
@@ -309,7 +315,7 @@ class PeerRelay:
         self._inbound.add(end)
         end.join(near)
 
-    # --- to other members -------------------------------------------------------------------------
+    # --- outgoing connections ---------------------------------------------------------------------
 
     async def _carry_out(self, accepted: socket.socket, near: PipedEnd) -> None:
         try:
@@ -328,10 +334,13 @@ class PeerRelay:
         if destination is None:
             near.write(reply(NOT_ALLOWED))
             near.finish()
-            self._warn("rejected connection on peer tunnel", "it does not know the key")
+            self._warn(
+                "rejected connection on peer tunnel",
+                "the client did not provide the correct tunnel key",
+            )
             return
-        # Report success before connecting, because libzmq 4.3.5 may abort a process whose request is refused. A
-        # later failure only closes the connection, which libzmq handles well.
+        # Report success before actually connecting, because libzmq 4.3.5 may abort the process if its SOCKS5 request is
+        # rejected. If the attempt then fails, the connection is simply closed, and libzmq handles that correctly.
         near.write(reply(SUCCEEDED))
         await self._pace.wait(destination)
         await self._reach(near, destination)
@@ -345,7 +354,7 @@ class PeerRelay:
         return destination_of(request.target.host, request.target.port, self._tunnel.key)
 
     async def _reach(self, near: PipedEnd, destination: Destination) -> None:
-        """Connect an actor of this node with a member."""
+        """Connect to another member on behalf of a local actor, and start forwarding data between them."""
         credentials = self._credentials
         context = credentials.clients.get(destination.channel)
         try:
@@ -370,7 +379,7 @@ class PeerRelay:
         self._inbound.discard(end)
         destination = self._outbound.pop(end, None)
         if destination is not None:
-            # If the peer sent nothing, not even ZeroMQ's greeting, it has refused this member.
+            # If the peer closed the connection without even sending the ZeroMQ greeting, treat that as a rejection.
             is_refusal = not end.bytes_in and not end.is_finishing
             self._pace.lost(destination, is_refusal=is_refusal)
             if is_refusal:
@@ -386,7 +395,10 @@ class PeerRelay:
 
 
 async def _accepted(listener: socket.socket) -> socket.socket:
-    """Accept the next connection, or raise OSError. A cancelled call leaves it in the kernel's queue."""
+    """Accept the next connection, or raise OSError.
+
+    If the call is canceled, any pending connection remains in the kernel's accept queue.
+    """
     loop = asyncio.get_running_loop()
     while True:
         with suppress(BlockingIOError):

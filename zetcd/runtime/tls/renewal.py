@@ -1,4 +1,4 @@
-"""Reloads certificates when their files change while a process runs."""
+"""Reloads certificates at runtime when their files change."""
 
 from __future__ import annotations
 
@@ -13,14 +13,15 @@ from zetcd.runtime.tls.contexts import WatchedFiles
 
 T = TypeVar("T")
 
-#: How often certificate files are checked.
+#: How often to check the certificate files for changes.
 RENEWAL_INTERVAL_SECONDS: Final = 1.0
 
 
 async def renewals(files: WatchedFiles, read: Callable[[], T]) -> AsyncIterator[T]:
-    """Yield the result of ``read`` whenever the files have changed. A failed read is retried.
+    """Call ``read`` and yield its result each time the files change. Failed reads are retried.
 
-    ``read`` runs in a thread, and must do all file access, so that the event loop never waits for a disk.
+    ``read`` runs in a background thread. It must perform all of the file access, so that the event loop never blocks on
+    disk I/O.
     """
     log = structlog.get_logger()
     failure = ""
@@ -31,7 +32,7 @@ async def renewals(files: WatchedFiles, read: Callable[[], T]) -> AsyncIterator[
         try:
             found = await asyncio.wrap_future(in_background(read))
         except (OSError, ValueError) as error:
-            # A file is half written or unreadable, or the process is out of descriptors.
+            # A file may be partially written or unreadable, or the process may have run out of file descriptors.
             if repr(error) != failure:
                 log.warning(
                     "new certificates cannot be used; the old ones stay in use", error=str(error)

@@ -1,4 +1,4 @@
-"""Self-signed certificates for ``auto-tls``. They provide encryption, but no authentication."""
+"""Generates self-signed certificates for ``auto-tls``. They provide encryption but not authentication."""
 
 from __future__ import annotations
 
@@ -15,20 +15,22 @@ from cryptography.hazmat.primitives.asymmetric import ec
 from cryptography.x509.oid import ExtendedKeyUsageOID, NameOID
 
 _YEAR: Final = dt.timedelta(days=365)
-#: Certificates are backdated by this much, because a client's clock may be behind.
+#: Certificates are backdated by this amount to allow for clients whose clocks are behind.
 _CLOCK_DIFFERENCE: Final = dt.timedelta(hours=1)
 
 
 def self_signed(directory: Path, hosts: Iterable[str], years: int) -> tuple[Path, Path]:
-    """Return the certificate and key in ``directory``, generating new ones if they are missing or invalid.
+    """Return the certificate and key paths in ``directory``.
+
+    New files are generated if the existing ones are missing or invalid.
 
     Args:
-        directory: as in etcd, ``<data-dir>/fixtures/client`` or ``…/peer``.
-        hosts: names and addresses that the certificate is for.
-        years: how long a new one is valid.
+        directory: where to store the files. As in etcd, this is ``<data-dir>/fixtures/client`` or ``…/peer``.
+        hosts: the host names and IP addresses to include in the certificate.
+        years: the validity period for a newly generated certificate.
 
     Raises:
-        OSError: they cannot be written.
+        OSError: the files cannot be written.
     """
     certificate, key = directory / "cert.pem", directory / "key.pem"
     if not _is_valid(certificate) or not key.is_file():

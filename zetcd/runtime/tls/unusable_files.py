@@ -1,4 +1,7 @@
-"""Reports which certificate file is unusable, why, and how to fix it, because OpenSSL's errors name no file."""
+"""Reports which TLS file is unusable, what is wrong with it, and how to fix it.
+
+This is necessary because OpenSSL's error messages do not include the file name.
+"""
 
 from __future__ import annotations
 
@@ -13,13 +16,15 @@ from zetcd.config.rules import key_of
 
 #: OpenSSL's reason codes for a key that does not match its certificate.
 _MISMATCHES: Final = ("KEY_VALUES_MISMATCH", "KEY_TYPE_MISMATCH", "NO_CERTIFICATE_ASSIGNED")
-#: OpenSSL's reasons for a certificate that is too weak.
+#: Messages for the OpenSSL reason codes that indicate a weak certificate.
 _WEAKNESSES: Final = {
     "EE_KEY_TOO_SMALL": "the certificate's key is too short",
-    "CA_KEY_TOO_SMALL": "the key of an authority in the file is too short",
+    "CA_KEY_TOO_SMALL": "a CA certificate in the file has a key that is too short",
     "CA_MD_TOO_WEAK": "a certificate is signed with SHA-1 or MD5",
 }
-_REISSUE: Final = "reissue it with SHA-256 and an EC key, or an RSA key of at least 2048 bits"
+_REISSUE: Final = (
+    "reissue the certificate using SHA-256 and either an EC key or an RSA key of at least 2048 bits"
+)
 
 
 class _Fault(NamedTuple):
@@ -28,10 +33,10 @@ class _Fault(NamedTuple):
 
 
 class UnusableFile(OSError):
-    """A file that a setting names cannot be used."""
+    """Raised when a configured TLS file is unreadable or invalid."""
 
     def __init__(self, key: str, path: str, why: str, mend: str) -> None:
-        """Record the setting's name within its section, the file, the reason, and the suggested fix."""
+        """Store the setting name (without its section), the file path, the problem and the suggested fix."""
         super().__init__(f"{key} {path}: {why}; {mend}")
         self.key = key
         self.path = path
@@ -41,14 +46,14 @@ class UnusableFile(OSError):
 
 @contextmanager
 def naming(security: TransportSecurity, *attributes: str) -> Iterator[None]:
-    """Turn an error within the block into one that names the file at fault.
+    """Convert errors raised in the ``with`` block into errors that identify the offending file.
 
     Args:
-        security: the section that names the files.
-        attributes: the settings whose files the block uses.
+        security: the TLS configuration section that specifies the files.
+        attributes: the settings whose files are loaded in the ``with`` block.
 
     Raises:
-        UnusableFile: a file cannot be used, or two do not belong together.
+        UnusableFile: a file is unreadable or invalid, or a key does not match its certificate.
     """
     try:
         yield
@@ -64,13 +69,13 @@ def naming(security: TransportSecurity, *attributes: str) -> Iterator[None]:
             raise UnusableFile(key, path, _WEAKNESSES[reason], _REISSUE) from error
         why = f"cannot be used: {error}"
         if others and reason in _MISMATCHES:
-            why = f"does not belong to {key} {path}"
+            why = f"does not match {key} {path}"
             key, path = others[-1]
         raise UnusableFile(key, path, why, "fix or replace the files") from error
 
 
 def revoked_serials(path: str) -> frozenset[int]:
-    """Return the serial numbers in a PEM or DER revocation list, or none if the path is empty.
+    """Return the serial numbers in a PEM or DER revocation list, or an empty set if no path is given.
 
     Raises:
         OSError, ValueError: the file is unreadable, or is not a revocation list.
@@ -89,7 +94,7 @@ def revoked_serials(path: str) -> frozenset[int]:
 
 
 def _fault(key: str, path: str) -> _Fault | None:
-    """Check one file on its own, and return its fault, or None if none is found."""
+    """Check a single file in isolation, and return the problem found, if any."""
     from cryptography import exceptions, x509  # noqa: PLC0415 - only members with certificates load it
 
     try:
@@ -100,9 +105,11 @@ def _fault(key: str, path: str) -> _Fault | None:
     try:
         read(content, path)
     except TypeError:
-        return _Fault("the private key has a password", "remove the password with: openssl pkey")
+        return _Fault(
+            "the private key is password-protected", "remove the password with: openssl pkey"
+        )
     except (ValueError, exceptions.UnsupportedAlgorithm, x509.InvalidVersion):
-        return _Fault(f"holds no {what}", "name the right file")
+        return _Fault(f"does not contain a {what}", "specify the correct file")
     return None
 
 
@@ -119,14 +126,15 @@ def _read_key(content: bytes, _path: str) -> object:
 
 
 _Read = Callable[[bytes, str], object]
-_CERTIFICATES: Final[tuple[str, _Read]] = ("certificate in PEM", _read_certificates)
-_KEY: Final[tuple[str, _Read]] = ("private key in PEM", _read_key)
-#: The content type and the reader for each setting's file. All other settings name certificate files.
+_CERTIFICATES: Final[tuple[str, _Read]] = ("PEM-encoded certificate", _read_certificates)
+_KEY: Final[tuple[str, _Read]] = ("PEM-encoded private key", _read_key)
+#: Maps each setting to a description of the expected file contents and a function that parses them. Settings that are
+#: not listed refer to certificate files.
 _KINDS: Final = {
     "key-file": _KEY,
     "client-key-file": _KEY,
     "client-crl-file": (
-        "list of revoked certificates",
+        "certificate revocation list",
         lambda _, path: revoked_serials(path),
     ),
 }

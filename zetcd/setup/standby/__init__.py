@@ -1,6 +1,9 @@
-"""``zetcd standby prepare``: sets up a standby's member beside a running etcd, with that etcd's settings.
+"""Implements ``zetcd standby prepare``, which sets up a standby member alongside a running etcd member.
 
-The machine whose etcd comes first by name bootstraps the standby from a snapshot, and the others join it. Each run
-finds its next step from the files, the two member lists and the ports on which etcd listens, so it can be killed and
-repeated. It reads etcd's files, and never writes them.
+The standby member's settings are derived from etcd's.
+
+The standby is bootstrapped from a snapshot on the machine whose etcd member name sorts first, and the other machines
+then join it. The command can safely be killed and rerun, because it determines its next step from the files on disk,
+the member lists of both clusters and the ports that etcd is listening on. It reads etcd's files but never modifies
+them.
 """

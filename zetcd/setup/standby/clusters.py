@@ -1,4 +1,4 @@
-"""Lists etcd's members, finds the standby cluster on their machines, and seeds its first member."""
+"""Lists the etcd members, looks for a standby on their machines, and seeds the first standby member."""
 
 from __future__ import annotations
 
@@ -34,13 +34,13 @@ _TOO_OLD: Final = ("3.0.", "3.1.", "3.2.", "3.3.", "3.4.")
 
 
 class Clusters:
-    """The etcd cluster and its standby, as one machine sees them. Methods raise `SetupError`."""
+    """This machine's view of the etcd cluster and its standby. Methods raise `SetupError` on failure."""
 
     def __init__(self, credentials: SourceOptions, layout: Layout, pass_to: str) -> None:
         self._layout, self._pass_to = layout, pass_to
         self._local = replace(credentials, endpoints=layout.advertise_client_urls)
         with self._etcd() as source:
-            # Only root may list the users.
+            # Verify that the credentials grant root access by listing the users, which only root may do.
             source.call(
                 "Auth/UserList", pb.AuthUserListRequest(), pb.AuthUserListResponse, _CALL_SECONDS
             )
@@ -50,11 +50,11 @@ class Clusters:
             status = source.call("Maintenance/Status", pb.StatusRequest(), pb.StatusResponse)
         self._version = status.version
         self._cluster_id = listed.header.cluster_id
-        #: etcd's members, in the order in which their machines are prepared.
+        #: The etcd members, in the order in which their machines are prepared.
         self.members = sorted(listed.members, key=lambda each: (each.name, each.ID))
         self.own = next(each for each in self.members if listed.header.member_id == each.ID)
         urls = (url for each in self.members for url in self._client_urls(each))
-        #: How the replicator reaches etcd.
+        #: The options that the replicator uses to connect to etcd.
         self.options = replace(credentials, endpoints=tuple(urls))
 
     def _client_urls(self, member: pb.Member) -> list[str]:
@@ -70,37 +70,43 @@ class Clusters:
                 yield source
         except SourceError as error:
             raise SetupError(
-                f"etcd does not serve this command at {error}. It needs a quorum, and the credentials "
-                "of a user with the role root: see --cacert, --cert, --key and --user"
+                f"etcd request failed: {error}. This command requires an etcd cluster with quorum and the "
+                "credentials of a user with the root role (see --cacert, --cert, --key and --user)"
             ) from None
 
     def obstacles(self) -> Iterator[str]:
-        """Yield the obstacles to migrating the etcd cluster."""
+        """Yield a message for each problem that prevents the etcd cluster from being migrated."""
         if self._version.startswith(_TOO_OLD):
-            yield f"etcd's version is {self._version}, and a standby needs 3.5 or later. Upgrade it, or use a snapshot."
+            yield (
+                f"etcd is running version {self._version}, but a standby requires 3.5 or later. Upgrade etcd, or "
+                "migrate with a snapshot instead."
+            )
         for each in self.members:
             name, urls = each.name or f"{each.ID:x}", self._client_urls(each)
             if each.isLearner or not each.name:
-                yield f"etcd's member {name} does not vote yet. Start and promote it, or remove it."
+                yield f"etcd member {name} is not a voting member yet. Either start and promote it, or remove it."
             elif all(self.options.endpoints.count(url) > 1 for url in urls):
-                yield f"etcd's member {name} must advertise an {self._layout.scheme}:// client URL of its own."
+                yield f"etcd member {name} must advertise a unique {self._layout.scheme}:// client URL."
             else:
                 found = probes.v2_api(parse_web_address(urls[0]), self.options.tls)
                 yield from (difference.text for difference in found if difference.blocks)
 
     def require_all_of_etcd(self) -> None:
-        """Refuse unless every member of etcd serves its clients."""
+        """Raise `SetupError` unless every etcd member is serving client requests."""
         for url in self.options.endpoints:
             try:
                 with self._at(url) as source:
                     source.call("KV/Range", pb.RangeRequest(key=b"\0"), pb.RangeResponse)
             except SourceError as error:
                 raise SetupError(
-                    f"etcd was not restarted, because a member is down: {error}"
+                    f"etcd was not restarted because one of its members is down: {error}"
                 ) from None
 
     def find_standby(self) -> str:
-        """Return the URL of the standby on another machine; empty if this machine is to bootstrap it."""
+        """Return the URL of a standby member on another machine.
+
+        Return an empty string if this machine should bootstrap the standby.
+        """
         others = [url for e in self.members if e is not self.own for url in self._client_urls(e)]
         causes = []
         for url in self._layout.shifted(others):
@@ -112,17 +118,18 @@ class Clusters:
                 continue
             if role.is_standby and role.peer == self._cluster_id:
                 return url
-            causes.append(f"\n  {url}: it does not follow this etcd")
+            causes.append(f"\n  {url}: not a standby of this etcd cluster")
         if self.own is self.members[0]:
             return ""
         raise SetupError(
-            f"no standby answers:{''.join(causes)}\nPrepare the machine of {self.members[0].name} first, "
-            "with the same --port-offset, and open these ports between the machines",
+            f"cannot reach any standby member:{''.join(causes)}\nFirst prepare the machine that runs "
+            f"{self.members[0].name}, using the same --port-offset, and make sure the ports listed above are "
+            "open between the machines",
             ExitCode.JOIN,
         )
 
     def client(self, url: str) -> Client:
-        """Return a client of the standby, which has etcd's users and certificates."""
+        """Return a client for the standby, which accepts the same users and certificates as etcd."""
         given = self.options
         options = ClientOptions(
             timeout=_CALL_SECONDS, tls=given.tls, user=given.user, password=given.password
@@ -130,17 +137,17 @@ class Clusters:
         return Client(url, options=options)
 
     def seed(self, config: Config) -> None:
-        """Make the member's data from a new snapshot of etcd."""
+        """Initialize the member's data from a fresh etcd snapshot."""
         parent = Path(config.data_dir).parent
         parent.mkdir(mode=0o700, parents=True, exist_ok=True)
         with tempfile.TemporaryFile(dir=parent) as file:
             size = self._download(file)
-            say(f"  import the snapshot of {size / MIB:,.1f} MiB")
+            say(f"  import the snapshot ({size / MIB:,.1f} MiB)")
             state = restore_standby(config, BoltReader(partial(os.pread, file.fileno()), size))
         say(f"  seeded at revision {state.current_revision}")
 
     def _download(self, file: IO[bytes]) -> int:
-        """Write a snapshot without its digest, verify it, and return its size."""
+        """Download a snapshot to ``file``, verifying and stripping its trailing digest, and return its size."""
         digest, tail, said_at = hashlib.sha256(), b"", time.monotonic()
         with self._etcd() as source:
             source.login(_CALL_SECONDS)
@@ -154,8 +161,12 @@ class Clusters:
                 file.write(data)
                 if time.monotonic() - said_at >= _PROGRESS_SECONDS:
                     said_at = time.monotonic()
-                    say(f"  {each.remaining_bytes // MIB:,} MiB of the snapshot are left")
+                    say(
+                        f"  downloading the snapshot: {each.remaining_bytes // MIB:,} MiB remaining"
+                    )
         if tail != digest.digest():
-            raise SetupError("etcd's snapshot does not match its digest: run this command again")
+            raise SetupError(
+                "the downloaded etcd snapshot does not match its digest; run this command again"
+            )
         file.flush()
         return file.tell()

@@ -1,4 +1,7 @@
-"""Writes a standby machine's configuration and credentials, and copies the key files that its member cannot read."""
+"""Writes a standby member's configuration and credentials.
+
+Key files are copied if the member cannot read the originals.
+"""
 
 from __future__ import annotations
 
@@ -25,16 +28,19 @@ from zetcd.standby.source import SourceOptions
 
 _LAYOUT_FILE: Final = "etcd.json"
 _HEAD: Final = """\
-# Derived from etcd's settings. You may edit this file; restart the member afterwards.
-# When the member takes etcd's port, the file is written again with your values, but without your comments."""
+# Generated from etcd's settings. You can edit this file; restart the member to apply your changes.
+# The file is rewritten when the member takes over etcd's port. Your values are preserved, but comments are not."""
 
 
 def earlier_layout(host: Host) -> Layout | None:
-    """Return the layout of an earlier run, if there was one. Refuses a machine that was set up in another way."""
+    """Return the layout saved by a previous run, if any.
+
+    Raise `SetupError` if the machine was set up by some other means.
+    """
     file = host.directory / _LAYOUT_FILE
     if not file.exists():
         if host.config_file.exists():
-            text = f"{host.config_file} was not made by this command, and is never overwritten: move it away"
+            text = f"{host.config_file} was not created by this command and will not be overwritten; move it aside"
             raise SetupError(text, ExitCode.CONFIG)
         return None
     try:
@@ -44,23 +50,23 @@ def earlier_layout(host: Host) -> Layout | None:
 
 
 def write_layout(host: Host, layout: Layout) -> None:
-    """Record where etcd listened before the move."""
+    """Save the URLs that etcd listened on before the migration."""
     host.write(host.directory / _LAYOUT_FILE, msgspec.json.encode(layout) + b"\n", Readers.MEMBER)
 
 
 def read_settings(host: Host) -> Table:
-    """Return the settings in ``config.toml``; raises `ConfigError`."""
+    """Return the settings in ``config.toml``, or raise `ConfigError` if they are invalid."""
     load_config(host.config_file)
     return tomllib.loads(read_text(host.config_file))
 
 
 def settings_text(settings: Table) -> str:
-    """Return the text of ``config.toml``."""
+    """Render ``settings`` as the contents of ``config.toml``."""
     return config_text(settings, _HEAD)
 
 
 def write_settings(host: Host, settings: Table) -> None:
-    """Write ``config.toml``, unless it has these settings already."""
+    """Write ``config.toml`` unless it already contains the same settings."""
     if not host.config_file.exists() or read_settings(host) != settings:
         host.write(host.config_file, settings_text(settings), Readers.MEMBER)
 
@@ -71,7 +77,7 @@ def with_readable_files(host: Host, settings: Table) -> Table:
 
 
 def write_credentials(host: Host, options: SourceOptions) -> bool:
-    """Write what the replicator needs to log in to etcd; return whether that has changed."""
+    """Write the credentials that the replicator uses to log in to etcd, and return whether they changed."""
     given = options.tls
     paths = _readable(host, {"client-ca": given.ca_file})
     paths |= _readable(host, {"client-cert": given.cert_file, "client-key": given.key_file})
@@ -82,13 +88,17 @@ def write_credentials(host: Host, options: SourceOptions) -> bool:
 
 
 def _readable(host: Host, paths: dict[str, str]) -> dict[str, str]:
-    """Use the files in place if possible, so that the member sees renewals and revocations. Otherwise copy them all."""
+    """Return paths at which the member can read the given files.
+
+    The original files are used if possible, so that the member picks up certificate renewals and revocations.
+    Otherwise, all of the files are copied.
+    """
     if all(_is_usable(host, Path(each)) for each in paths.values() if each):
         return paths
     copies = {name: host.directory / f"etcd-{name}" for name in paths}
     for name, copy in copies.items():
         if host.write(copy, Path(paths[name]).read_bytes(), Readers.MEMBER):
-            say(f"    as a copy of {paths[name]}: renew both from now on")
+            say(f"    copied from {paths[name]}; update both files whenever you renew it")
     return {name: str(copy) for name, copy in copies.items()}
 
 

@@ -1,4 +1,7 @@
-"""Describes the next step of a migration from etcd. Each command appears on its own line, after a dollar sign."""
+"""Generates instructions for the next step of a migration from etcd.
+
+Each command is printed on its own line, prefixed with a dollar sign.
+"""
 
 from __future__ import annotations
 
@@ -15,7 +18,8 @@ from zetcd.setup.standby.layout import Layout, address_of
 from zetcd.standby.local_etcd import LocalEtcd
 
 _UNIT_DIRECTORIES: Final = ("/etc/systemd/system", "/usr/lib/systemd/system")
-#: Matches ``listen-client-urls`` as a flag, variable or YAML key with a literal value on the same line.
+#: Matches a line that sets ``listen-client-urls`` to a literal value, whether as a flag, an environment variable or a
+#: YAML key.
 _SETTING: Final = re.compile(
     r"""^[^#\n]*?(listen[-_]client[-_]urls[=: ]+["']?)(https?://[\w.:/,\[\]-]+\d)(?=["'\s]|$)""",
     re.IGNORECASE | re.MULTILINE,
@@ -27,21 +31,24 @@ _HIDDEN_PORTS: Final = 20_000
 
 
 def start_by_hand(host: Host, *, is_running: bool) -> str:
-    """Return how to run the member without systemd."""
+    """Return instructions for running the member without systemd."""
     file = shlex.quote(str(host.config_file))
     if is_running:
-        start = f"Next, stop the member and start it again, at once:\n  $ zetcd supervise {file}"
+        start = f"Next, stop the member and immediately start it again:\n  $ zetcd supervise {file}"
     else:
-        start = "Next, keep the replicator and the member running:"
+        start = "Next, start the replicator and the member, and leave them running:"
         start += f"\n  $ zetcd standby run {file}\n  $ zetcd supervise {file}"
     return f"{start}\nThen continue with:\n  $ {host.command('standby', 'prepare')}"
 
 
 def prepare_others(host: Host, names: Iterable[str], offset_flags: tuple[str, ...]) -> str:
-    """Return the command for the machines that have no member yet."""
+    """Return instructions for preparing the machines that do not have a standby member yet."""
     words = ("zetcd", "standby", "prepare", *offset_flags)
     command = shlex.join(words if host.is_system else (*words, "--dir", "DIRECTORY"))
-    return f"Next, beside {' and '.join(names)}, with the same credentials:\n  $ {command}"
+    return (
+        f"Next, run this on each remaining etcd host ({' and '.join(names)}), using the same credentials:\n  $ "
+        f"{command}"
+    )
 
 
 def free_the_port(host: Host, etcd: LocalEtcd, layout: Layout) -> str:
@@ -50,13 +57,13 @@ def free_the_port(host: Host, etcd: LocalEtcd, layout: Layout) -> str:
     port = next(e for e in range(first, first + _HIDDEN_PORTS) if not why_unusable("127.0.0.1", e))
     url, unit = f"{layout.scheme}://127.0.0.1:{port}", _unit_of(host, etcd)
     lines = [
-        "Once every machine has a member, put zetcd in front of etcd, on one machine at a time.",
-        f"Here, set etcd's listen-client-urls to {url}, and keep its advertise-client-urls.",
+        "Once every machine has a standby member, put zetcd in front of etcd, one machine at a time.",
+        f"On this machine, set etcd's listen-client-urls to {url} and leave advertise-client-urls unchanged.",
     ]
     if edit := edit_command([Path(etcd.config_file)] if etcd.config_file else _files_of(unit), url):
         lines.append(f"  $ {edit}")
     if not unit:
-        lines.append("Restart etcd, and continue at once with:")
+        lines.append("Restart etcd, then immediately run:")
     again = host.command("standby", "prepare", *(("--restart", unit) if unit else ()))
     return "\n".join([*lines, f"  $ {again}"])
 
@@ -66,14 +73,17 @@ def cut_over(host: Host, etcd: LocalEtcd) -> str:
     unit = _unit_of(host, etcd)
     stop = f":\n  $ systemctl disable --now {shlex.quote(unit)} zetcd-standby" if unit else "."
     return (
-        "Once zetcd is in front of etcd on every machine, cut over on one of them:\n"
+        "Once zetcd is in front of etcd on every machine, run the cutover on one of the machines:\n"
         f"  $ zetcd standby cutover {shlex.quote(str(host.config_file))}\n"
-        f"When that says Done, stop etcd and the replicator on every machine{stop}"
+        f"When the command prints Done, stop etcd and the replicator on every machine{stop}"
     )
 
 
 def edit_command(files: Iterable[Path], url: str) -> str:
-    """Return the command that makes etcd listen at ``url``; empty unless exactly one line has that setting."""
+    """Return a shell command that sets etcd's ``listen-client-urls`` to ``url``.
+
+    Return an empty string unless the setting appears on exactly one line in ``files``.
+    """
     found = [(file, *each) for file in files for each in _SETTING.findall(_text_of(file))]
     if len(found) != 1 or found[0][0].is_relative_to("/proc"):
         return ""
@@ -83,7 +93,7 @@ def edit_command(files: Iterable[Path], url: str) -> str:
 
 
 def _unit_of(host: Host, etcd: LocalEtcd) -> str:
-    """Return the name of etcd's unit, if it has one. The unit of a shell or a container runtime does not count."""
+    """Return the name of etcd's systemd unit, if any, ignoring shell and container runtime units."""
     if not host.is_system:
         return ""
     groups = _text_of(Path(f"/proc/{etcd.pid}/cgroup"))
@@ -93,7 +103,7 @@ def _unit_of(host: Host, etcd: LocalEtcd) -> str:
 
 
 def _files_of(unit: str) -> Iterator[Path]:
-    """Yield a unit's file, its drop-ins, and the environment files that they name."""
+    """Yield a systemd unit file, its drop-ins, and any environment files that they reference."""
     places = [Path(each, f"{unit}.service") for each in _UNIT_DIRECTORIES]
     main = [each for each in places if each.exists()][:1]
     for file in (*main, *Path(f"{places[0]}.d").glob("*.conf")):

@@ -1,4 +1,4 @@
-"""Runs the remaining steps of ``zetcd standby prepare`` on this machine."""
+"""Runs the steps of ``zetcd standby prepare`` that have not yet been completed on this machine."""
 
 from __future__ import annotations
 
@@ -36,38 +36,41 @@ _POLL_SECONDS: Final = 0.25
 
 
 class Order(NamedTuple):
-    """The command-line options. An empty field selects the default."""
+    """The command-line options. Fields that are left empty take their default values."""
 
     credentials: SourceOptions
     pid: int = 0
     port_offset: int = 0
-    #: etcd's unit, if the command is to restart it.
+    #: The name of etcd's systemd unit, if the command should restart etcd.
     restart: str = ""
 
 
 class Preparation:
-    """One run of the command. Its methods raise `SetupError`."""
+    """A single run of ``zetcd standby prepare``. Methods raise `SetupError` on failure."""
 
     def __init__(self, host: Host, order: Order, find: FindEtcd) -> None:
         self._host, self._order, self._find = host, order, find
         earlier = files.earlier_layout(host)
         if earlier and order.port_offset not in (0, earlier.port_offset):
-            text = f"--port-offset is {order.port_offset}, but this machine was prepared with {earlier.port_offset}"
+            text = (
+                f"--port-offset {order.port_offset} does not match the offset that this machine was prepared "
+                f"with ({earlier.port_offset})"
+            )
             raise SetupError(text, ExitCode.USAGE)
         if order.restart and not (host.is_system and host.config_file.exists()):
-            text = "--restart needs systemd, and an earlier run of this command without --restart"
+            text = "--restart requires systemd and can only be used after running this command once without --restart"
             raise SetupError(text, ExitCode.USAGE)
         self._etcd = find(
             layout.address_of(earlier.listen_peer_url) if earlier else None, order.pid
         )
-        say(f"Found etcd's member {self._etcd.config.name} (pid {self._etcd.pid}).")
+        say(f"Found etcd member {self._etcd.config.name} (pid {self._etcd.pid}).")
         self._layout = earlier or layout.layout_of(self._etcd, order.port_offset)
         self._pass_to = self._layout.pass_to(self._etcd)
         credentials = _completed(order.credentials, self._etcd.config)
         self._clusters = Clusters(credentials, self._layout, self._pass_to)
 
     def run(self) -> None:
-        """Run the steps that are possible now, and print the administrator's next step."""
+        """Run as many steps as currently possible, then print what the administrator should do next."""
         host = self._host
         if not host.config_file.exists():
             self._configure()
@@ -87,7 +90,7 @@ class Preparation:
             self._conclude(config)
 
     def _configure(self) -> None:
-        """Check everything, and then write the first configuration."""
+        """Run the preflight checks and write the initial configuration."""
         host, etcd, clusters = self._host, self._etcd, self._clusters
         layout.refuse(list(clusters.obstacles()))
         others = [url for e in clusters.members if e is not clusters.own for url in e.peerURLs]
@@ -102,7 +105,11 @@ class Preparation:
         install.require_no_data(config)
         check_machine(config, port_flag="--port-offset")
         left_out = "".join(f"\n  * {each}" for each in layout.not_carried_over(etcd, self._layout))
-        say(f"Not carried over:{left_out}" if left_out else "All settings are carried over.")
+        say(
+            (f"These etcd settings will not be carried over:{left_out}")
+            if left_out
+            else "All etcd settings will be carried over."
+        )
         if host.is_dry_run:
             say(f"\n{files.settings_text(settings)}")
             return
@@ -112,7 +119,7 @@ class Preparation:
         files.write_settings(host, files.with_readable_files(host, settings))
 
     def _start_replicator(self) -> None:
-        """Start the replicator before the snapshot is taken, so that it buffers changes that etcd may compact."""
+        """Start the replicator before taking the snapshot, so that changes are buffered before etcd compacts them."""
         host = self._host
         has_changed = files.write_credentials(host, self._clusters.options)
         if host.is_system:
@@ -120,10 +127,10 @@ class Preparation:
             host.run("systemctl", "restart" if has_changed else "start", "zetcd-standby")
 
     def _restart_etcd(self) -> None:
-        """Restart etcd with its edited settings, if both clusters can spare this machine."""
+        """Restart etcd with its updated settings, provided that both clusters can tolerate the interruption."""
         config = load_config(self._host.config_file)
         if missing := self._unprepared(_status_of(config)):
-            text = f"etcd was not restarted: prepare {' and '.join(missing)} first"
+            text = f"etcd was not restarted; prepare {' and '.join(missing)} first"
             raise SetupError(text, ExitCode.JOIN)
         _wait_until_ready(config)
         self._clusters.require_all_of_etcd()
@@ -132,7 +139,9 @@ class Preparation:
         self._pass_to = self._layout.pass_to(self._etcd)
         if not self._pass_to:
             step = next_steps.free_the_port(self._host, self._etcd, self._layout)
-            raise SetupError(f"etcd still listens on its client port.\n{step}", ExitCode.CONFIG)
+            raise SetupError(
+                f"etcd is still listening on its original client port.\n{step}", ExitCode.CONFIG
+            )
 
     def _why_etcd_is_down(self) -> str:
         with suppress(SetupError):
@@ -140,10 +149,13 @@ class Preparation:
             urls = self._etcd.config.listen_client_urls
             if any(url.endswith(f":{port}") for url in urls for port in self._etcd.ports):
                 return ""
-        return f"etcd does not listen for clients. See journalctl -u {self._order.restart}"
+        return f"etcd is not listening for client connections. Check journalctl -u {self._order.restart}"
 
     def _enter(self, config: Config) -> None:
-        """Arrange for an empty member to get its data from the running standby, or else from etcd."""
+        """Provide a data source for an empty member.
+
+        The member joins the standby if one is already running. Otherwise, it is seeded from etcd.
+        """
         host = self._host
         install.discard_unfinished(config)
         if not holds_log(config.wal_dir):
@@ -154,12 +166,15 @@ class Preparation:
                 return
             if host.is_system:
                 host.run("systemctl", "stop", "zetcd")
-            say("  download a snapshot of etcd")
+            say("  download a snapshot from etcd")
             self._clusters.seed(config)
         host.give_to_member(Path(config.data_dir))
 
     def _start_member(self, config: Config) -> bool:
-        """Make the member run on its configured ports; return False if the administrator must do that."""
+        """Ensure that the member is running on its configured ports.
+
+        Return False if the administrator has to start or restart it manually.
+        """
         is_running = ask(config).status is not None
         if is_running and why_unusable(*layout.address_of(config.listen_client_urls[0])):
             return True
@@ -174,7 +189,9 @@ class Preparation:
         if any(each.id == status.member_id and not each.is_learner for each in status.members):
             return
         if not (url := self._clusters.find_standby()):
-            raise SetupError("no other member of the standby answers: start them", ExitCode.JOIN)
+            raise SetupError(
+                "none of the other standby members are responding; start them first", ExitCode.JOIN
+            )
         with self._clusters.client(url) as client:
             for each in client.member_list().members:
                 if each.id == status.member_id:
@@ -187,8 +204,8 @@ class Preparation:
 
     def _conclude(self, config: Config) -> None:
         host, status, offset = self._host, _status_of(config), self._layout.port_offset
-        passing = f", and passes its clients to {self._pass_to}" if self._pass_to else ""
-        say(f"\n{config.name} follows etcd{passing}.")
+        passing = f" and forwarding client traffic to {self._pass_to}" if self._pass_to else ""
+        say(f"\n{config.name} is replicating from etcd{passing}.")
         found = readiness.of_machine(config, status, self._etcd)
         if problems := "".join(f"\n  * {each.text}" for each in found if each.blocks):
             raise SetupError(f"this machine is not ready for a cutover:{problems}", ExitCode.CONFIG)
@@ -206,26 +223,29 @@ def _completed(credentials: SourceOptions, etcd: Config) -> SourceOptions:
     tls, own = credentials.tls, etcd.client_transport_security
     tls = replace(tls, ca_file=tls.ca_file or own.trusted_ca_file)
     if demands_certificates(etcd) and not tls.cert_file:
-        say(f"No --cert is given, so zetcd presents etcd's own certificate, {own.cert_file}.")
+        say(
+            f"Because --cert was not specified, zetcd will authenticate with etcd's own certificate, {own.cert_file}."
+        )
         tls = replace(tls, cert_file=own.cert_file, key_file=own.key_file)
     return replace(credentials, tls=tls)
 
 
 def _status_of(config: Config) -> StandbyStatus:
-    """Return the member's state, once it has its data."""
+    """Wait until the member has data, then return its standby status."""
     found: list[StandbyStatus] = []
 
     def why_unknown() -> str:
         with closing(MemberSocket(config)) as member, suppress(NotConnected):
             found.append(member.ask(StandbyQuery()))
-        return "" if found else "The member has no data yet, or does not run. See zetcd status."
+        return "" if found else "The member is not running or has no data yet. Check zetcd status."
 
     _wait(why_unknown)
     if not found[0].record.is_standby:
         raise SetupError(
-            f"{config.data_dir} belongs to a primary: the cutover is done. Keep this data, because "
-            "etcd lacks every write since then. Only if you have gone back to etcd with a snapshot and "
-            "want to move again, stop all members and move their data directories away",
+            f"{config.data_dir} belongs to a primary, so the cutover has already completed. Keep this data, "
+            "because etcd does not have any of the writes made since the cutover. The only exception is if you "
+            "have rolled back to etcd using a snapshot and want to migrate again. In that case, stop all "
+            "members and move their data directories aside",
             ExitCode.DATA_DIR,
         )
     return found[0]
@@ -236,7 +256,7 @@ def _wait_until_ready(config: Config) -> None:
 
 
 def _wait(why_not: Callable[[], str]) -> None:
-    """Poll until there is no reason to wait, and show the reason meanwhile."""
+    """Poll ``why_not`` until it returns an empty string, periodically printing the reason for the wait."""
     began = said_at = time.monotonic()
     while reason := why_not():
         now = time.monotonic()

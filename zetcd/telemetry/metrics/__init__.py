@@ -1,20 +1,20 @@
-"""Collects a member's metrics, and renders them under etcd's names in the Prometheus text format; pure.
+"""Collects member metrics and renders them in Prometheus text format under etcd's names. Performs no I/O.
 
 How it works
-    Each actor counts in plain integers and in `Histogram`s, where it does the work. Twice a second, with
-    its regular report, it sends them as `Figure`s to the supervisor, which keeps the
-    newest of each. The gateway that serves /metrics asks the supervisor once for each scrape:
+    Each actor records its own metrics in plain integers and `Histogram`s. It sends them to the supervisor as `Figure`s
+    in its regular report, twice a second, and the supervisor retains the latest value of each. The gateway that serves
+    /metrics queries the supervisor once per scrape:
 
         actor ─ ActorReport(figures=…) ──► supervisor ◄─ FiguresRequest ─ etcd gateway ◄─ GET /metrics
                  every 0.5 s                   └──────── NodeFigures ───────►┘
 
-    So nothing is shared, no hot path waits or locks, and the served values are at most half a second old.
-    An actor that restarts begins again at 0, as Prometheus expects of counters.
+    This design requires no shared state and no blocking or locking on hot paths, and the exported values are at most
+    half a second old. When an actor restarts, its counters reset to 0, as Prometheus expects.
 
 Worked example
-    After an fdatasync of 3 ms, the wal actor calls `Histogram.observe(0.003)`, which searches 14 bucket bounds. Its
-    next report carries ``Figure("etcd_disk_wal_fsync_duration_seconds", 0.003, (), (0, 0, 1, …))``, which is rendered
-    as follows:
+    After an fdatasync call that takes 3 ms, the wal actor calls `Histogram.observe(0.003)`, which searches the 14
+    bucket bounds. The actor's next report includes
+    ``Figure("etcd_disk_wal_fsync_duration_seconds", 0.003, (), (0, 0, 1, …))``, which is rendered as follows:
 
     >>> from zetcd.telemetry.metrics import Histogram, exposition, histogram_sample
     >>> histogram = Histogram.of("etcd_disk_wal_fsync_duration_seconds")
@@ -24,11 +24,11 @@ Worked example
     etcd_disk_wal_fsync_duration_seconds_bucket{le="0.004"} 1
 
 Rules
-    Only metrics in `definitions` are served. Tests check that their values change. Samples
-    with the same labels from several actors are added up. The missing metrics of etcd, with reasons, are in
-    ``docs/metrics.md``.
+    Only metrics listed in `definitions` are exported, and tests verify that their values actually change. Samples from
+    different actors are summed if they have the same labels. See ``docs/metrics.md`` for the etcd metrics that zetcd
+    omits, and why.
 
-Limits
+Limitations
     Exemplars, OpenMetrics and compression are not supported.
 """
 

@@ -12,17 +12,17 @@ from zetcd.telemetry.metrics.definitions import DEFINITIONS, Definition, Kind
 CONTENT_TYPE: Final = "text/plain; version=0.0.4; charset=utf-8"
 
 Labels = tuple[str, ...]
-#: Maps labels to a value. For a histogram, the value is the sum, followed by the bucket counts.
+#: Maps each label set to its value. For a histogram, the value consists of the sum and the bucket counts.
 _Series = dict[Labels, tuple[float, tuple[int, ...]]]
 
 _ESCAPES: Final = str.maketrans({"\\": r"\\", '"': r"\"", "\n": r"\n"})
 
 
 def exposition(samples: Iterable[Figure]) -> bytes:
-    """Render the samples, adding up those with the same name and labels."""
+    """Render the samples, summing any that have the same name and labels."""
     series: dict[str, _Series] = {}
     for sample in samples:
-        # Skip undefined metrics, which can come from an actor of another version during a restart.
+        # Skip unknown metrics, which an actor running a different version can send during a restart.
         if sample.name in DEFINITIONS:
             _add(series.setdefault(sample.name, {}), sample)
     lines: list[str] = []
@@ -45,7 +45,7 @@ def _sample(
     definition: Definition, labels: Labels, value: float, counts: tuple[int, ...]
 ) -> list[str]:
     name = definition.name
-    # Sort the labels by name, as the Prometheus libraries do. A bucket's bound comes last.
+    # Sort the labels by name, as the Prometheus client libraries do. The bucket bound label always comes last.
     pairs = dict(sorted(zip(definition.labels, labels, strict=True)))
     if definition.kind is not Kind.HISTOGRAM:
         return [f"{name}{_braces(pairs)} {number(value)}"]

@@ -1,4 +1,4 @@
-"""Counts observations into buckets."""
+"""Implements a histogram that counts observations in buckets."""
 
 from __future__ import annotations
 
@@ -9,7 +9,7 @@ from zetcd.telemetry.metrics.definitions import DEFINITIONS
 
 
 class Histogram:
-    """A histogram. It is a plain class with slots, because it is updated on every fdatasync or tick."""
+    """A histogram, implemented as a plain class with slots because it is updated on every fdatasync or tick."""
 
     __slots__ = ("_bounds", "counts", "sum")
 
@@ -22,7 +22,7 @@ class Histogram:
 
     @classmethod
     def of(cls, name: str) -> Histogram:
-        """Return an empty histogram with the buckets of a metric."""
+        """Create an empty histogram with the buckets defined for the named metric."""
         return cls(DEFINITIONS[name].buckets)
 
     def observe(self, value: float) -> None:

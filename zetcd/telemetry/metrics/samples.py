@@ -1,4 +1,4 @@
-"""Turns counts into samples for the supervisor. An undefined metric name is a bug."""
+"""Builds metric samples to send to the supervisor. Using an undefined metric name is a programming error."""
 
 from __future__ import annotations
 
@@ -8,7 +8,7 @@ from zetcd.telemetry.metrics.histogram import Histogram
 
 
 def sample(name: str, value: float, *labels: str) -> Figure:
-    """Return a counter or a gauge."""
+    """Build a sample for a counter or gauge."""
     definition = DEFINITIONS[name]
     assert definition.kind is not Kind.HISTOGRAM
     assert len(labels) == len(definition.labels), name
@@ -16,7 +16,7 @@ def sample(name: str, value: float, *labels: str) -> Figure:
 
 
 def histogram_sample(name: str, histogram: Histogram, *labels: str) -> Figure:
-    """Return a histogram."""
+    """Build a sample for a histogram."""
     definition = DEFINITIONS[name]
     assert len(histogram.counts) == len(definition.buckets) + 1, name
     assert len(labels) == len(definition.labels), name

@@ -1,18 +1,19 @@
-"""A pure reader and write-once writer for bbolt, the file format of etcd's store.
+"""A side-effect-free reader and write-once writer for bbolt, etcd's storage file format.
 
 How it works
-    A file is a sequence of pages. Two meta pages locate the data, and the newest one with a valid checksum is used.
-    Everything else is a B+tree whose leaves hold keys and values, or the roots of further trees, the *buckets*:
+    A bbolt file is a sequence of pages. Two meta pages point to the data, and readers use the newest one that has a
+    valid checksum. The rest of the file is a B+tree whose leaves contain either key-value pairs or the roots of other
+    trees, called *buckets*:
 
-        page 0, 1     meta: magic, version, page size, root of the tree of buckets, freelist, number of
+        page 0, 1     meta: magic, version, page size, root of the bucket tree, freelist, number of
                       pages, transaction id, FNV-1a checksum
         page 2        freelist, empty
-        page 3 ...    leaves of the first bucket, a branch once there are enough of them, ...
-        last page     leaf with the names of the buckets
+        page 3 ...    leaves of the first bucket, then a branch once enough leaves are written, ...
+        last page     leaf containing the bucket names
 
-    `BoltWriter` is given keys in ascending order and writes each page once, from left to right and from the bottom up,
-    with one open page for each level, so its memory use depends only on the depth of the tree. Only the meta pages are
-    written at the end. `BoltReader` checks bounds as it walks the tree, because the file may be damaged.
+    `BoltWriter` takes keys in ascending order and writes each page once, from left to right and from the bottom up. It
+    keeps one open page per level, so its memory usage depends only on the depth of the tree. Only the meta pages are
+    deferred until the end. `BoltReader` checks bounds as it walks the tree, because the file may be damaged.
 
 Worked example
     >>> file = bytearray(20480)

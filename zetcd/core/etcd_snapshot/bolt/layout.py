@@ -5,9 +5,10 @@
     leaf element       flags 4 · position 4 · key size 4 · value size 4
     meta, from byte 16 magic 4 · version 4 · page size 4 · flags 4 · root page 8 · root sequence 8 ·
                        freelist page 8 · pages 8 · transaction id 8 · checksum 8
-    bucket, a value    root page 8 · sequence 8; root page 0: the page itself follows
+    bucket value       root page 8 · sequence 8; if the root page is 0, an inline page follows
 
-A position is relative to its element. A page with ``overflow`` continues in that many following pages.
+Each position is an offset from the start of its element. ``overflow`` is the number of additional consecutive pages
+that a page occupies.
 """
 
 from __future__ import annotations
@@ -15,7 +16,7 @@ from __future__ import annotations
 import struct
 from typing import Final, NamedTuple
 
-#: The writer's page size. The reader uses the size that the file records.
+#: The page size used by the writer. The reader uses the page size recorded in the file.
 PAGE_BYTES: Final = 4096
 MAGIC: Final = 0xED0CDAED
 VERSION: Final = 2
@@ -24,7 +25,7 @@ BRANCH_PAGE: Final = 0x01
 LEAF_PAGE: Final = 0x02
 META_PAGE: Final = 0x04
 FREELIST_PAGE: Final = 0x10
-#: The flag of a leaf element whose value is a bucket.
+#: The flag that marks a leaf element's value as a bucket.
 BUCKET_FLAG: Final = 0x01
 
 PAGE: Final = struct.Struct("<QHHI")
@@ -40,7 +41,7 @@ _MASK: Final = 2**64 - 1
 
 
 class Meta(NamedTuple):
-    """A meta page, decoded."""
+    """A decoded meta page."""
 
     magic: int
     version: int
@@ -49,13 +50,13 @@ class Meta(NamedTuple):
     root: int
     sequence: int
     freelist: int
-    #: Number of pages, one more than the highest page in use.
+    #: The number of pages, which is the highest page id in use plus one.
     pages: int
     transaction: int
 
 
 def fnv1a(content: bytes) -> int:
-    """Return the 64-bit FNV-1a of ``content``.
+    """Return the 64-bit FNV-1a hash of ``content``.
 
     >>> hex(fnv1a(b"a"))
     '0xaf63dc4c8601ec8c'
@@ -67,26 +68,26 @@ def fnv1a(content: bytes) -> int:
 
 
 def encode_meta(page_id: int, meta: Meta) -> bytes:
-    """Return a whole meta page."""
+    """Encode a meta page, padded to the full page size."""
     fields = META.pack(*meta)
     page = PAGE.pack(page_id, META_PAGE, 0, 0) + fields + CHECKSUM.pack(fnv1a(fields))
     return page.ljust(meta.page_bytes, b"\0")
 
 
 def decode_meta(page: bytes) -> Meta | None:
-    """Decode a meta page, or return None unless it is a valid meta page of `VERSION`."""
+    """Decode a meta page, or return None if it is invalid or its version is not `VERSION`."""
     meta = _whole_meta(page)
     return meta if meta is not None and meta.version == VERSION else None
 
 
 def other_version(page: bytes) -> int | None:
-    """Return the version of a valid meta page if it differs from `VERSION`; otherwise None."""
+    """Return the version of a valid meta page if it differs from `VERSION`, or None otherwise."""
     meta = _whole_meta(page)
     return meta.version if meta is not None and meta.version != VERSION else None
 
 
 def _whole_meta(page: bytes) -> Meta | None:
-    """Decode a meta page of any version, or return None if it is invalid or fails its checksum."""
+    """Decode a meta page of any version, or return None if it is invalid or has a bad checksum."""
     if len(page) < PAGE.size + META.size + CHECKSUM.size:
         return None
     fields = page[PAGE.size : PAGE.size + META.size]

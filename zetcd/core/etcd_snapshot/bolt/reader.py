@@ -1,4 +1,4 @@
-"""Reads a bbolt file that may be damaged, so every field is validated before it is used."""
+"""Reads a bbolt file. The file may be damaged, so every field is validated before use."""
 
 from __future__ import annotations
 
@@ -19,19 +19,19 @@ from zetcd.core.etcd_snapshot.bolt.layout import (
 )
 from zetcd.errors import CorruptSnapshot
 
-#: Page sizes that a file may have.
+#: The range of supported page sizes.
 _PAGE_BYTES_MIN: Final = 512
 _PAGE_BYTES_MAX: Final = 64 * 1024
-#: Size limit of one page with its overflow. etcd's requests are far smaller.
+#: Maximum size of a page, including its overflow pages. etcd requests are far smaller than this.
 _RUN_BYTES_MAX: Final = 256 * 1024 * 1024
-#: Limit on the depth of a tree, which no valid file reaches.
+#: Maximum tree depth. No valid file reaches this limit.
 _DEPTH_MAX: Final = 32
-#: Number of meta pages, which precede all tree pages.
+#: Number of meta pages at the start of the file, before any tree pages.
 _META_PAGES: Final = 2
 
 
 class _Leaf(NamedTuple):
-    """One element of a leaf."""
+    """An element in a leaf page."""
 
     key: bytes
     value: bytes
@@ -39,31 +39,32 @@ class _Leaf(NamedTuple):
 
 
 class BoltReader:
-    """The buckets of one file.
+    """Reads the buckets in a bbolt file.
 
     Every method raises `CorruptSnapshot` if the file is inconsistent.
     """
 
     def __init__(self, pread: Callable[[int, int], bytes], size: int) -> None:
-        """Read with ``pread(size, offset)`` from a file of ``size`` bytes."""
+        """Create a reader for a file of ``size`` bytes that is accessed through ``pread(size, offset)``."""
         self._pread = pread
         self._size = size
         self.meta = self._find_meta()
         if self.meta.pages * self.meta.page_bytes > size:
             raise CorruptSnapshot(
-                f"the file has {size} bytes, but its meta page says {self.meta.pages} pages of {self.meta.page_bytes}"
+                f"the file is {size} bytes long, but its meta page specifies {self.meta.pages} pages of "
+                f"{self.meta.page_bytes} bytes"
             )
 
     @property
     def data_bytes(self) -> int:
-        """Size in bytes of all pages."""
+        """Total size of all pages, in bytes."""
         return self.meta.pages * self.meta.page_bytes
 
     def names(self) -> list[bytes]:
         return [element.key for element in self._walk(self.meta.root)]
 
     def bucket(self, name: bytes) -> Iterator[tuple[bytes, bytes]]:
-        """Yield the pairs of a bucket, ascending; nothing if there is no such bucket."""
+        """Yield a bucket's key-value pairs in key order, or nothing if the bucket does not exist."""
         for element in self._walk(self.meta.root):
             if element.key == name:
                 if not element.flags & BUCKET_FLAG:
@@ -72,14 +73,14 @@ class BoltReader:
                 return
 
     def get(self, name: bytes, key: bytes) -> bytes | None:
-        """Return the value of ``key`` by scanning a bucket, which should be small."""
+        """Return the value of ``key``. This scans the bucket, so use it only on small buckets."""
         return next((value for found, value in self.bucket(name) if found == key), None)
 
     # --- trees --------------------------------------------------------------------------------------
 
     def _pairs(self, bucket: bytes) -> Iterator[tuple[bytes, bytes]]:
         if len(bucket) < BUCKET.size:
-            raise CorruptSnapshot("a bucket is cut off")
+            raise CorruptSnapshot("a bucket is truncated")
         root, _ = BUCKET.unpack_from(bucket)
         elements = (
             self._walk(root)
@@ -88,26 +89,26 @@ class BoltReader:
         )
         for element in elements:
             if element.flags & BUCKET_FLAG:
-                raise CorruptSnapshot("a bucket within a bucket")
+                raise CorruptSnapshot("nested buckets are not supported")
             yield element.key, element.value
 
     def _walk(self, root: int) -> Iterator[_Leaf]:
-        """Yield the elements of a tree, ascending."""
+        """Yield the elements of a tree in key order."""
         return self._ascending(self._subtree(root, _DEPTH_MAX))
 
     @staticmethod
     def _ascending(elements: Iterator[_Leaf]) -> Iterator[_Leaf]:
-        # Keys must ascend, which also detects a cycle of pages.
+        # Check that keys are in strictly ascending order. This also detects page cycles.
         last: bytes | None = None
         for element in elements:
             if last is not None and element.key <= last:
-                raise CorruptSnapshot("keys do not ascend")
+                raise CorruptSnapshot("keys are not in ascending order")
             last = element.key
             yield element
 
     def _subtree(self, page_id: int, depth: int) -> Iterator[_Leaf]:
         if not depth:
-            raise CorruptSnapshot(f"a tree is deeper than {_DEPTH_MAX} pages")
+            raise CorruptSnapshot(f"a tree is more than {_DEPTH_MAX} levels deep")
         page = self._page(page_id)
         _, flags, count, _ = PAGE.unpack_from(page)
         where = f"page {page_id}"
@@ -117,7 +118,7 @@ class BoltReader:
             for child in _branch_children(page, where):
                 yield from self._subtree(child, depth - 1)
         else:
-            raise CorruptSnapshot(f"{where} is neither branch nor leaf")
+            raise CorruptSnapshot(f"{where} is neither a branch nor a leaf")
 
     # --- pages --------------------------------------------------------------------------------------
 
@@ -140,31 +141,33 @@ class BoltReader:
         if not found:
             version = other_version(self._pread(_PAGE_BYTES_MIN, 0))
             if version is not None:
-                # This is bbolt's error text.
+                # The phrase "version mismatch" is bbolt's own error text.
                 raise CorruptSnapshot(
-                    f"version mismatch: the file has bbolt's file format {version}"
+                    f"version mismatch: the file uses bbolt format version {version}"
                 )
-            raise CorruptSnapshot("the file has no meta page of bbolt that is intact")
+            raise CorruptSnapshot("the file has no valid bbolt meta page")
         return max(found, key=lambda meta: meta.transaction)
 
     def _page(self, page_id: int) -> bytes:
-        """Return a page with its overflow."""
+        """Read a page, including its overflow pages."""
         meta = self.meta
         if not _META_PAGES <= page_id < meta.pages:
-            raise CorruptSnapshot(f"the file refers to page {page_id} of {meta.pages}")
+            raise CorruptSnapshot(
+                f"invalid reference to page {page_id} in a file with {meta.pages} pages"
+            )
         page = self._pread(meta.page_bytes, page_id * meta.page_bytes)
         if len(page) < meta.page_bytes:
-            raise CorruptSnapshot(f"page {page_id} is cut off")
+            raise CorruptSnapshot(f"page {page_id} is truncated")
         own_id, _, _, overflow = PAGE.unpack_from(page)
         if own_id != page_id:
-            raise CorruptSnapshot(f"page {page_id} says that it is page {own_id}")
+            raise CorruptSnapshot(f"page {page_id} identifies itself as page {own_id}")
         size = (overflow + 1) * meta.page_bytes
         if page_id + overflow >= meta.pages or size > _RUN_BYTES_MAX:
-            raise CorruptSnapshot(f"page {page_id} has an overflow of {overflow} pages")
+            raise CorruptSnapshot(f"page {page_id} has too many overflow pages ({overflow})")
         if overflow:
             page = self._pread(size, page_id * meta.page_bytes)
             if len(page) < size:
-                raise CorruptSnapshot(f"page {page_id} is cut off")
+                raise CorruptSnapshot(f"page {page_id} is truncated")
         return page
 
 
@@ -175,16 +178,16 @@ def _is_page_size(size: int) -> bool:
 def _leaf_elements(page: bytes, where: str) -> Iterator[_Leaf]:
     """Yield the elements of a leaf."""
     if len(page) < PAGE.size:
-        raise CorruptSnapshot(f"{where} is cut off")
+        raise CorruptSnapshot(f"{where} is truncated")
     _, flags, count, _ = PAGE.unpack_from(page)
     if not flags & LEAF_PAGE or PAGE.size + count * LEAF_ELEMENT.size > len(page):
-        raise CorruptSnapshot(f"{where} is not a leaf with {count} elements")
+        raise CorruptSnapshot(f"{where} is not a valid leaf with {count} elements")
     for position in range(count):
         offset = PAGE.size + position * LEAF_ELEMENT.size
         element_flags, start, key_size, value_size = LEAF_ELEMENT.unpack_from(page, offset)
         start += offset
         if start + key_size + value_size > len(page):
-            raise CorruptSnapshot(f"{where}: element {position} ends after the page")
+            raise CorruptSnapshot(f"{where}: element {position} extends past the end of the page")
         middle = start + key_size
         yield _Leaf(page[start:middle], page[middle : middle + value_size], element_flags)
 
@@ -193,7 +196,7 @@ def _branch_children(page: bytes, where: str) -> Iterator[int]:
     """Yield the children of a branch."""
     _, _, count, _ = PAGE.unpack_from(page)
     if PAGE.size + count * BRANCH_ELEMENT.size > len(page):
-        raise CorruptSnapshot(f"{where} is not a branch with {count} elements")
+        raise CorruptSnapshot(f"{where} is not a valid branch with {count} elements")
     for position in range(count):
         _, _, child = BRANCH_ELEMENT.unpack_from(page, PAGE.size + position * BRANCH_ELEMENT.size)
         yield int(child)

@@ -26,10 +26,10 @@ from zetcd.core.etcd_snapshot.bolt.layout import (
 BUFFER_BYTES: Final = 256 * 1024
 _FREELIST: Final = 2
 _FIRST_PAGE: Final = 3
-#: bbolt requires at least two children in every branch but the root.
+#: bbolt requires every branch except the root to have at least two children.
 _CHILDREN_MIN: Final = 2
-#: Minimum number of pairs in a leaf, even if they overflow a page, as in bbolt. This saves space, because each leaf
-#: wastes the rest of its last page.
+#: Minimum number of key-value pairs per leaf, even if they overflow a page, as in bbolt. Having fewer leaves saves
+#: space, because each leaf wastes the unused part of its last page.
 _PAIRS_MIN: Final = 4
 
 
@@ -43,20 +43,21 @@ class _Leaf:
 
 @dataclass(slots=True)
 class _Branch:
-    """The branch of one level that is being filled."""
+    """The branch that is being filled at one level of the tree."""
 
     children: list[tuple[bytes, int]] = field(default_factory=list)
     size: int = PAGE.size
 
 
 class BoltWriter:
-    """Writes one file; buckets and keys must come in ascending order.
+    """Writes a bbolt file. Buckets and keys must be added in ascending order.
 
-    Invariant: every page before ``_next_page`` is written or in the buffer, and is reachable in the finished file.
+    Invariant: every page before ``_next_page`` has been written or buffered, and will be reachable in the finished
+    file.
     """
 
     def __init__(self, pwrite: Callable[[bytes, int], object]) -> None:
-        """Write with ``pwrite(content, offset)``; the two meta pages come last."""
+        """Create a writer that writes through ``pwrite(content, offset)``. The two meta pages are written last."""
         self._pwrite = pwrite
         self._next_page = _FIRST_PAGE
         self._buffer = bytearray(PAGE.pack(_FREELIST, FREELIST_PAGE, 0, 0).ljust(PAGE_BYTES, b"\0"))
@@ -68,32 +69,34 @@ class BoltWriter:
         self._levels: list[_Branch] = []
 
     def begin_bucket(self, name: bytes) -> None:
-        """Begin the next bucket."""
-        assert self._name is None, "buckets do not hold buckets"
-        assert not self._buckets or self._buckets[-1][0] < name, "buckets must ascend"
+        """Open a new bucket."""
+        assert self._name is None, "buckets cannot be nested"
+        assert not self._buckets or self._buckets[-1][0] < name, (
+            "buckets must be added in ascending order"
+        )
         self._name = name
         self._begin_tree()
 
     def add(self, key: bytes, value: bytes) -> None:
-        """Add the next pair of the open bucket."""
+        """Add a key-value pair to the open bucket."""
         assert self._name is not None, "no bucket is open"
         self._add(key, value, 0)
 
     def end_bucket(self) -> None:
-        """End the open bucket."""
+        """Close the current bucket."""
         assert self._name is not None, "no bucket is open"
         root = self._end_tree()
         if root:
             value = BUCKET.pack(root, 0)
         else:
-            # An empty bucket stores its page inline, in its value.
+            # An empty bucket's page is stored inline in the bucket value.
             value = BUCKET.pack(0, 0) + PAGE.pack(0, LEAF_PAGE, 0, 0)
         self._buckets.append((self._name, value, BUCKET_FLAG))
         self._name = None
 
     def finish(self) -> int:
         """Write the remaining pages and the meta pages, and return the file's size."""
-        assert self._name is None, "a bucket is open"
+        assert self._name is None, "a bucket is still open"
         self._begin_tree()
         for name, value, flags in self._buckets:
             self._add(name, value, flags)
@@ -104,7 +107,7 @@ class BoltWriter:
             self._pwrite(encode_meta(page_id, meta), page_id * PAGE_BYTES)
         return self._next_page * PAGE_BYTES
 
-    # --- one tree -----------------------------------------------------------------------------------
+    # --- tree building ------------------------------------------------------------------------------
 
     def _begin_tree(self) -> None:
         self._last_key = None
@@ -112,7 +115,9 @@ class BoltWriter:
         self._levels = []
 
     def _add(self, key: bytes, value: bytes, flags: int) -> None:
-        assert self._last_key is None or self._last_key < key, "keys must ascend"
+        assert self._last_key is None or self._last_key < key, (
+            "keys must be added in ascending order"
+        )
         self._last_key = key
         size = LEAF_ELEMENT.size + len(key) + len(value)
         leaf = self._leaf
@@ -133,7 +138,7 @@ class BoltWriter:
         branch = self._levels[level]
         size = BRANCH_ELEMENT.size + len(first_key)
         if branch.size + size > PAGE_BYTES and len(branch.children) > _CHILDREN_MIN:
-            # Keep the last child back, so that the next branch has at least two.
+            # Carry the last child over to the next branch, so that the next branch has at least two children.
             kept = branch.children.pop()
             self._end_branch(level)
             branch = self._levels[level]

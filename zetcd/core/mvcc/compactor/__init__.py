@@ -1,27 +1,27 @@
-"""Decides when the leader compacts automatically, and at which revision. Time is passed in as an argument.
+"""Decides when and at which revision the leader compacts automatically. The caller passes in the time.
 
 How it works
-    Every member samples the current revision at intervals, so that a new leader knows the past as well
-    as the old one did. Only the leader proposes compactions; they go through the log as a client's do.
-    A compaction counts as done only once the store reflects it, so a lost proposal is repeated.
+    Every member periodically samples the current revision, so that a new leader has as much information as its
+    predecessor. Only the leader proposes compactions, and they are replicated through the log like those requested by
+    clients. A compaction is not considered complete until the store reflects it, so a lost proposal is retried.
 
-    ``auto-compaction-mode`` says what ``auto-compaction-retention`` means, with etcd's rules:
+    As in etcd, ``auto-compaction-mode`` determines how ``auto-compaction-retention`` is interpreted:
 
-    periodic    keep the history of a period. Samples every tenth of it, at most every six minutes apart;
-                the first compaction after one whole period, then one each period, at most an hour apart.
-    revision    keep a number of revisions; checked every five minutes.
+    periodic    retains history for a period of time. Samples ten times per period, and at least every six minutes.
+                Compacts after the first full period, and then once per period, but at least hourly.
+    revision    retains a fixed number of revisions. Checks every five minutes.
 
-Worked example, ``periodic``, retention 1h, one write a second
+Example: ``periodic`` mode with a retention of 1h and one write per second
 
     ::
 
         time          0:00  0:06  0:12  ...  1:00         1:06  ...  2:00
         revision         1   361   721       3601         3961       7201
-        compaction                           at 1 (none)  ...        at 3601: what was current an hour ago
+        compaction                           at 1 (none)  ...        at 3601, the revision from an hour ago
 
 Limits
-    As in etcd, the schedule does not survive a restart. Samples are kept in memory, so the first compaction comes a
-    whole period after the leader's process has started.
+    As in etcd, the schedule does not survive a restart. Samples are kept only in memory, so the first compaction runs
+    one full period after the leader's process starts.
 """
 
 from zetcd.core.mvcc.compactor.compactor import (

@@ -7,53 +7,53 @@ from typing import Final, NamedTuple, Protocol
 
 from zetcd.common.scalars import Revision
 
-#: Maximum interval between compactions, however long the retention period is (as in etcd).
+#: Maximum interval between compactions, regardless of the retention period (as in etcd).
 COMPACT_INTERVAL_SECONDS_MAX: Final = 3600.0
-#: Number of times that the revision is sampled between two compactions (as in etcd).
+#: Number of revision samples taken per compaction interval (as in etcd).
 SAMPLES_PER_INTERVAL: Final = 10
 #: Interval between checks in ``revision`` mode (as in etcd).
 INTERVAL_SECONDS: Final = 300.0
 
 
 class CompactorInput(NamedTuple):
-    """The member's state when a compactor is polled."""
+    """The member state that is passed to a compactor on each poll."""
 
     current_revision: Revision
-    #: The revision before which history is already gone, or 0 if the store was never compacted.
+    #: The revision at which the store was last compacted, or 0 if it has never been compacted.
     compact_revision: Revision
-    #: Whether this member leads. Only the leader compacts.
+    #: Whether this member is the leader. Only the leader proposes compactions.
     is_leading: bool
 
 
 class Compactor(Protocol):
-    """One mode of automatic compaction."""
+    """The interface implemented by each automatic compaction mode."""
 
-    #: When `poll` is next due. Callers must not change this.
+    #: The time at which `poll` should next be called. Callers must not modify this.
     next_at: float
 
     def poll(self, standing: CompactorInput, now: float) -> Revision | None:
         """Sample the current revision, and return the revision to compact at, or None if no compaction is due.
 
-        Call this once ``next_at`` is reached, even on members that do not lead.
+        Call this method whenever ``next_at`` is reached, even if this member is not the leader.
         """
         ...
 
 
 class PeriodicCompactor:
-    """Compacts at the revision that was current a period ago.
+    """Compacts at the revision that was current one retention period ago.
 
-    Invariant: ``_samples`` spans one period at most, oldest first.
+    Invariant: ``_samples`` is ordered oldest first and spans at most one retention period.
     """
 
     def __init__(self, period_seconds: float, now: float) -> None:
-        """Begin to sample; the first compaction comes after a whole period."""
+        """Start sampling. The first compaction is due after one full retention period."""
         self._period = period_seconds
         self._interval = min(period_seconds, COMPACT_INTERVAL_SECONDS_MAX)
         self._pause = self._interval / SAMPLES_PER_INTERVAL
         self._samples: deque[Revision] = deque(maxlen=round(period_seconds / self._pause) + 1)
         self._proposed: Revision = 0
         self._done: Revision = 0
-        #: When the last compaction finished, or the start time before the first one.
+        #: The time at which the last compaction finished. Initially, this is the compactor's start time.
         self._done_at = now
         self._is_first = True
         self.next_at = now
@@ -70,24 +70,24 @@ class PeriodicCompactor:
             return None
         self._is_first = False
         if revision <= standing.compact_revision:
-            # A client has already compacted this far. As in etcd, that counts as done.
+            # A client has already compacted up to this revision. Treat the compaction as complete, as etcd does.
             self._done, self._done_at = revision, now
             return None
         self._proposed = revision
         return revision
 
     def _note_done(self, compact_revision: Revision, now: float) -> None:
-        """Mark the proposed compaction as done once the store shows it."""
+        """Mark the proposed compaction as complete once it has been applied to the store."""
         if self._proposed and compact_revision >= self._proposed:
             self._done, self._done_at = self._proposed, now - self._pause
             self._proposed = 0
 
 
 class RevisionCompactor:
-    """Compacts at the current revision minus the retention."""
+    """Compacts all but a fixed number of the most recent revisions."""
 
     def __init__(self, retention: int, now: float) -> None:
-        """Keep ``retention`` revisions."""
+        """Create a compactor that retains the latest ``retention`` revisions."""
         self._retention = retention
         self.next_at = now + INTERVAL_SECONDS
 

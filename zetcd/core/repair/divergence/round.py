@@ -1,4 +1,4 @@
-"""Runs one comparison of all members: sends the queries, handles timeouts and computes the result."""
+"""Runs a single comparison round by querying all members, handling timeouts and computing the result."""
 
 from __future__ import annotations
 
@@ -12,34 +12,34 @@ from zetcd.messages.cluster import Member
 from zetcd.messages.digest import DigestQuery
 from zetcd.messages.node import HashAnswer, HashProgress, HashQuery
 
-#: Interval at which a query is repeated until it has a final answer.
+#: How often a query is resent until a final response arrives.
 REPEAT_SECONDS: Final = 1.0
-#: How long to wait for a member that does not answer. Its snapshot actor may be busy for a while.
+#: How long to wait for an unresponsive member, whose snapshot actor may just be temporarily busy.
 SILENT_SECONDS_MAX: Final = 15.0
-#: How long to wait for a member to apply the revision whose hash is compared.
+#: How long to wait for a lagging member to reach the revision at which hashes are compared.
 BEHIND_SECONDS_MAX: Final = 60.0
-#: How long to wait for a member to apply the index whose digest is compared.
+#: How long to wait for a lagging member to reach the index at which digests are compared.
 DIGEST_BEHIND_SECONDS_MAX: Final = 15.0
-#: The time limit of a round, even for a member that is busy.
+#: Maximum duration of a round, even if a member is still working on its response.
 ROUND_SECONDS_MAX: Final = 1800.0
-#: The member id in an alarm when it is not known which member is wrong.
+#: The member id used in an alarm when the corrupt member cannot be identified.
 UNKNOWN_MEMBER: Final[NodeID] = 0
 
 
-#: Hashes that can be compared, by member.
+#: A set of comparable hashes, keyed by member id.
 _Hashes: TypeAlias = dict[NodeID, int]
 
 
 class MemberHash(NamedTuple):
-    """One member's answer. All answers in a round refer to the same revision."""
+    """The hashes reported by one member. All responses in a round refer to the same revision."""
 
     member_id: NodeID
     hash: int
-    #: The compact revision, which determines the changes that the hash leaves out.
+    #: The member's compact revision. It determines which changes are excluded from the hash.
     compact_revision: Revision
     #: Hash of the users and roles.
     users_hash: int = 0
-    #: The auth revision of the users' hash; 0 if the member's version does not support users.
+    #: The auth revision at which ``users_hash`` was computed, or 0 if the member's version does not support users.
     users_revision: int = 0
     #: See `HashAnswer.is_copy`.
     is_copy: bool = False
@@ -58,16 +58,17 @@ class Comparison(NamedTuple):
     """The result of `compare_hashes`."""
 
     outcome: Outcome
-    #: The members with a wrong hash, ascending, or only `UNKNOWN_MEMBER` if no hash has a majority.
+    #: The sorted ids of the members with a mismatched hash, or just `UNKNOWN_MEMBER` if no hash has a majority.
     suspects: tuple[NodeID, ...] = ()
 
 
 def compare_hashes(hashes: Sequence[MemberHash], voters: Collection[NodeID]) -> Comparison:
-    """Compare hashes of one revision.
+    """Compare the hashes that members computed at the same revision.
 
     Args:
-        hashes: One from each member that answered.
-        voters: All voters, including those that did not answer. Their majority decides which hash is correct.
+        hashes: One hash from each member that responded.
+        voters: All voters, including those that did not respond. The hash shared by a majority of them is considered
+            correct.
     """
     histories: dict[int, _Hashes] = {}
     users: dict[int, _Hashes] = {}
@@ -87,7 +88,7 @@ def compare_hashes(hashes: Sequence[MemberHash], voters: Collection[NodeID]) -> 
 def _suspects(
     group: _Hashes, voters: Collection[NodeID], copies: Collection[NodeID]
 ) -> tuple[NodeID, ...]:
-    """Return the members of ``group`` whose hash differs from the majority's."""
+    """Return the members in ``group`` whose hash differs from the majority hash."""
     if len(set(group.values())) == 1:
         return ()
     right = _right_hash(group, voters, copies)
@@ -99,9 +100,9 @@ def _suspects(
 def _right_hash(
     group: _Hashes, voters: Collection[NodeID], copies: Collection[NodeID]
 ) -> int | None:
-    """Return the hash that all members or a majority of voters share, or None if there is none.
+    """Return the hash shared by all members or by a majority of voters, or None if there is no such hash.
 
-    Members whose store is an unconfirmed copy do not count towards the majority.
+    Members whose store was copied from another member and has not been verified yet do not count toward the majority.
     """
     is_unanimous = len(set(group.values())) == 1 and all(each in group for each in voters)
     for value in group.values():
@@ -116,23 +117,23 @@ class RoundResult(NamedTuple):
 
     revision: Revision
     comparison: Comparison
-    #: A (member, reason) pair for each missing hash, sorted by member.
+    #: A (member id, reason) pair for each member that did not provide a hash, sorted by member id.
     failures: tuple[tuple[NodeID, str], ...]
     #: Number of members whose hashes were compared.
     compared_count: int
-    #: The index at which digests were compared; 0 if hashes of the history were compared instead.
+    #: The index at which digests were compared, or 0 if key history hashes were compared instead.
     applied: Index = 0
-    #: The members whose hash matches the majority's.
+    #: The members whose hash matches the majority hash.
     agreeing: tuple[NodeID, ...] = ()
 
     @property
     def is_passed(self) -> bool:
-        """Whether every member answered, and all hashes are equal."""
+        """Whether every member responded and all hashes match."""
         return not self.failures and self.comparison.outcome is Outcome.EQUAL
 
     @property
     def deserves_repetition(self) -> bool:
-        """Whether a compaction or a restart disturbed the round, so that a retry will probably succeed."""
+        """Whether the round was disrupted by a compaction or restart, in which case a retry is likely to succeed."""
         is_incomparable = self.comparison.outcome is Outcome.INCOMPARABLE
         return is_incomparable or any(reason in _PASSING for _, reason in self.failures)
 
@@ -144,12 +145,12 @@ _PASSING: Final = (_COMPACTED, _NO_DIGEST)
 
 @dataclass(slots=True)
 class _Asked:
-    """The state of the query to one member during a round."""
+    """Tracks the query sent to one member during a comparison round."""
 
     ask_at: float
-    #: When the member last answered; initially the start of the round.
+    #: The time of the member's latest response, or the start of the round if it has not responded yet.
     heard_at: float
-    #: When the member began to report that it is behind; infinity if it does not.
+    #: The time at which the member first reported that it is lagging, or infinity if it is not lagging.
     behind_since: float = float("inf")
     answer: MemberHash | None = None
     failure: str = ""
@@ -160,9 +161,9 @@ class _Asked:
 
 
 class Round:
-    """One comparison at one revision; ends with a `RoundResult`.
+    """A single comparison of all members at one revision, which produces a `RoundResult`.
 
-    Invariant: every member has an answer, or a failure, or will be asked again.
+    Invariant: every member has responded, has been marked as failed, or will be queried again.
     """
 
     __slots__ = ("_asked", "_end_at", "_index", "_node_id", "_round_id", "_voters", "revision")
@@ -190,7 +191,7 @@ class Round:
         self._end_at = now + ROUND_SECONDS_MAX
 
     def step(self, answer: HashAnswer, now: float) -> None:
-        """Record an answer, unless it belongs to another round."""
+        """Record a member's response, ignoring responses from other rounds."""
         asked = self._asked.get(answer.sender)
         if answer.round_id != self._round_id or asked is None or asked.is_over:
             return
@@ -212,7 +213,7 @@ class Round:
             asked.behind_since = float("inf")
 
     def queries(self, now: float) -> list[HashQuery | DigestQuery]:
-        """Give up on members that have timed out, and return the queries to send now."""
+        """Mark members that have timed out as failed, and return the queries that are due to be sent."""
         queries: list[HashQuery | DigestQuery] = []
         for member_id, asked in self._asked.items():
             if asked.is_over:
@@ -238,7 +239,7 @@ class Round:
         return ""
 
     def result(self) -> RoundResult | None:
-        """Return the round's result, or None while a member's answer is missing."""
+        """Return the result of the round, or None if any responses are still outstanding."""
         if not all(asked.is_over for asked in self._asked.values()):
             return None
         hashes = [each.answer for each in self._asked.values() if each.answer is not None]
@@ -252,7 +253,7 @@ class Round:
         )
 
     def wake_at(self) -> float:
-        """Return when `queries` has something to do."""
+        """Return the time at which `queries` should next be called."""
         due = (each.ask_at for each in self._asked.values() if not each.is_over)
         return min(due, default=0.0)
 

@@ -1,4 +1,4 @@
-"""Schedules the comparison rounds, and counts their outcomes."""
+"""Schedules comparison rounds and counts their outcomes."""
 
 from __future__ import annotations
 
@@ -7,58 +7,59 @@ from typing import Final, Protocol
 
 from zetcd.core.repair.divergence.round import Outcome, RoundResult
 
-#: The jitter as a share of the interval, so that clusters on one disk do not hash at the same time.
+#: Jitter, as a fraction of the interval. It prevents clusters that share a disk from computing hashes at the same time.
 JITTER_SHARE: Final = 0.25
-#: Digests are compared at this fraction of the check interval. They are cheap, and this ensures that a difference is
-#: found within one interval.
+#: The time between digest comparisons, as a fraction of the check interval. Comparing digests is cheap, and doing it
+#: this often ensures that a mismatch is detected within one interval.
 DIGEST_SHARE: Final = 0.25
-#: Delay before retrying a round that a compaction has disturbed.
+#: Delay before retrying a round that was disrupted by a compaction.
 REPEAT_PAUSE_SECONDS: Final = 1.0
-#: Maximum number of such retries.
+#: Maximum number of times a disrupted round is retried.
 REPETITIONS_MAX: Final = 3
 
 
 class RandomSource(Protocol):
-    """The source of the rounds' jitter, such as a `random.Random`."""
+    """A random number generator used for jitter, such as `random.Random`."""
 
     def random(self) -> float:
-        """Return a number in [0, 1)."""
+        """Return a random number in the range [0, 1)."""
 
 
 @dataclass(slots=True)
 class Tally:
-    """Counts of this process's rounds, for the status."""
+    """Counts the outcomes of the rounds run by this process, for status reporting."""
 
     passed: int = 0
     #: Number of rounds in which a member's hash was missing or could not be compared.
     failed: int = 0
     different: int = 0
-    #: A description of the last round's outcome; empty if there was none.
+    #: A description of the latest round's outcome, or an empty string if no round has run yet.
     last: str = ""
 
 
 class Schedule:
-    """Decides when the leader begins a round.
+    """Decides when the leader starts a comparison round.
 
-    Invariant: only the leader begins rounds. Except for retries, the pause between rounds is at least
-    ``interval_seconds`` minus the jitter, or `DIGEST_SHARE` of that if digests are compared.
+    Invariant: only the leader starts rounds. Except for retries, rounds are separated by at least ``interval_seconds``
+    minus the jitter. When digests are compared, this minimum is multiplied by `DIGEST_SHARE`.
     """
 
     __slots__ = ("_interval_seconds", "_repetitions", "_rng", "has_digest", "next_at", "tally")
 
     def __init__(self, interval_seconds: float, rng: RandomSource) -> None:
-        """Start as a follower. An interval of 0 disables the rounds."""
+        """Initialize the schedule in the follower state. An interval of 0 disables comparisons."""
         self._interval_seconds = interval_seconds
         self._rng = rng
         self._repetitions = 0
-        #: Whether the rounds that are planned from now on compare digests.
+        #: Whether newly scheduled rounds will compare digests.
         self.has_digest = False
-        #: When the next round begins. It is infinity on a follower, during a round, and if rounds are disabled.
+        #: The start time of the next round. This is infinity on a follower, while a round is running, or if comparisons
+        #: are disabled.
         self.next_at = float("inf")
         self.tally = Tally()
 
     def lead(self, now: float) -> None:
-        """Schedule the first round for one interval after this member became leader."""
+        """Schedule the first round to start one interval after this member becomes the leader."""
         self._repetitions = 0
         self._plan(now)
 
@@ -70,16 +71,16 @@ class Schedule:
                 self._plan(now)
 
     def stop(self) -> None:
-        """Schedule no round, because this member no longer leads or a round is in progress."""
+        """Suspend scheduling, because this member is no longer the leader or a round is in progress."""
         self.next_at = float("inf")
 
     def skip(self, now: float) -> None:
-        """Skip this round, because there is no other member, and schedule the next one."""
+        """Skip this round because there are no other members, and schedule the next one."""
         self.tally.last = "alone"
         self._plan(now)
 
     def finished(self, result: RoundResult, now: float) -> None:
-        """Count a round and plan the next one."""
+        """Record the outcome of a round and schedule the next one."""
         tally = self.tally
         if result.deserves_repetition and self._repetitions < REPETITIONS_MAX:
             self._repetitions += 1

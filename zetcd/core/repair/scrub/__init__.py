@@ -1,9 +1,9 @@
-"""Finds damage in a store by reading all of it and checking the tables against each other; pure.
+"""Detects damage by reading an entire store and cross-checking its tables, without side effects.
 
 How it works
-    A `Scrub` is one round. Each step reads a slice in the transaction that it is given, and looks up the corresponding
-    rows of the other tables in the same transaction. Writes and compactions between steps therefore cause no false
-    findings.
+    A `Scrub` performs one full pass over the store. Each step reads a slice of one table and looks up the corresponding
+    rows in the other tables, all within a single transaction supplied by the caller. As a result, writes and
+    compactions between steps do not cause false positives.
 
         state        its numbers agree; there are as many index entries as records
         small tables every row can be read and found by its key; none is missing of those that the table counts
@@ -12,18 +12,20 @@ How it works
         records      each has its index entry, and its lease knows the newest
         index        each entry has its record; the live keys add up to what the limits have counted
 
-    Keys must ascend in every table. The tables verify checksums when they are read, and raise their own error.
+    The keys in every table must be in ascending order. The tables themselves verify checksums on each read, and raise
+    their own exception on a mismatch.
 
 Worked example
-    One bit of the key "m" flips in the index, which now has "l":
+    Suppose that a bit flip in the index changes the key "m" to "l":
 
         records      revision 7.0 has no entry in the index
         index        the entry of revision 7.0 is not what its record says
 
 Limits
-    A key that names a missing lease is not reported, because etcd's files contain such keys. Usage is summed at one
-    revision, and is not compared if that revision is compacted meanwhile. A page that was replaced by an older copy
-    of itself is detected only if another table contradicts it, or if its number of rows differs.
+    Keys that refer to a missing lease are not reported, because such keys also occur in etcd's files. Usage is totaled
+    at a single revision, and the comparison is skipped if that revision is compacted during the scrub. A page that has
+    been replaced by an older version of itself is detected only if it is inconsistent with another table or has a
+    different number of rows.
 """
 
 from zetcd.core.repair.scrub.round import Scrub, check_newest, scrub_whole

@@ -1,4 +1,4 @@
-"""Checks records, index and lease keys against each other, in both directions."""
+"""Cross-checks the records, the index and the lease keys in both directions."""
 
 from __future__ import annotations
 
@@ -26,7 +26,7 @@ from zetcd.core.repair.scrub.totals import UsageSums
 
 
 class Records(Walk):
-    """Checks that each record has its index entry, and that each live key is attached to its lease."""
+    """Checks that every record has an index entry, and that every live key is attached to its lease."""
 
     def __init__(self, findings: list[Finding], start: bytes = FIRST) -> None:
         """Start at the first record whose key is at least ``start``."""
@@ -51,14 +51,17 @@ class Records(Walk):
         newest = self._index.find(place)
         if newest != entry:
             if newest is None or self._index.seek_value(place, entry) != entry:
-                self.found(f"revision {main}.{sub} has no entry", Table.INDEX)
+                self.found(f"revision {main}.{sub} has no index entry", Table.INDEX)
         elif lease and self._attached.seek_value(pack_lease(lease), place) != place:
-            self.found(f"lease {lease:x} lacks the key of revision {main}.{sub}", Table.LEASE_KEYS)
+            self.found(
+                f"the key written at revision {main}.{sub} is not attached to lease {lease:x}",
+                Table.LEASE_KEYS,
+            )
         return len(value)
 
 
 class IndexEntries(Walk):
-    """Checks that each index entry has its record, and recomputes the usage of each limit."""
+    """Checks that every index entry has a matching record, and recomputes the usage for each limit."""
 
     def __init__(self, findings: list[Finding]) -> None:
         super().__init__(Table.INDEX, findings)
@@ -69,7 +72,7 @@ class IndexEntries(Walk):
             self._sums = UsageSums(transaction)
         self._sums.begin_slice(transaction)
         is_last = super().step(transaction, rows_max)
-        # Report wrong sums only if no other damage explains them.
+        # Report incorrect usage totals only if there is no other damage that could explain them.
         if is_last and not self.findings:
             self.findings += self._sums.findings()
         return is_last
@@ -82,14 +85,14 @@ class IndexEntries(Walk):
         main, sub = MAIN_MAX - main, SUB_MAX - sub
         record = self._rev.find(pack_key(main, sub))
         if record is None:
-            self.found(f"the entry of revision {main}.{sub} has no record")
+            self.found(f"the entry for revision {main}.{sub} has no record")
             return 0
         head = head_of(record)
         header = unpack_header(head)
         whole_key = head[HEADER_BYTES : HEADER_BYTES + header[4]]
         is_same = header[0] == create_revision and header[1] == version and header[3] == flags
         if not is_same or index_key(whole_key) != key:
-            self.found(f"the entry of revision {main}.{sub} does not match its record")
+            self.found(f"the entry for revision {main}.{sub} does not match its record")
         elif self._sums is not None and self._sums.is_adding:
             self._sums.add(
                 whole_key, main, 0 if flags & TOMBSTONE else plain_size(record) - HEADER_BYTES
@@ -98,7 +101,7 @@ class IndexEntries(Walk):
 
 
 class LeaseKeys(Walk):
-    """Checks that each key of a lease is live, and that its newest record names the lease."""
+    """Checks that every key attached to a lease is live, and that its latest record refers to that lease."""
 
     def __init__(self, findings: list[Finding]) -> None:
         super().__init__(Table.LEASE_KEYS, findings)
@@ -113,7 +116,7 @@ class LeaseKeys(Walk):
         if entry is not None and entry[ENTRY_FLAGS] & HAS_LEASE:
             record = self._rev.get(record_key_of(entry))
         if record is None or pack_lease(lease_of(record)) != key:
-            self.found(f"lease {key.hex()} has a key that does not name it")
+            self.found(f"lease {key.hex()} has a key that does not refer back to the lease")
         elif self._attached.find(key) is None:
-            self.found(f"lease {key.hex()} is not found by its id")
+            self.found(f"lease {key.hex()} cannot be looked up by its id")
         return len(record or b"")

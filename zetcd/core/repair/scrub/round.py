@@ -1,4 +1,4 @@
-"""One round of scrubbing over all tables of a store."""
+"""Runs a single scrub round over all tables in a store."""
 
 from __future__ import annotations
 
@@ -14,12 +14,12 @@ from zetcd.core.repair.scrub.history import IndexEntries, LeaseKeys, Records
 from zetcd.core.repair.scrub.rows import SLICE_ROWS, Check, Finding
 from zetcd.core.repair.scrub.totals import Counts, SmallTable, State
 
-#: A round ends once it has this many findings, because one damaged page can cause thousands.
+#: A round stops after this many findings, because a single damaged page can produce thousands of them.
 FINDINGS_MAX: Final = 100
 _SMALL_TABLES: Final = tuple(
     each for each in Table if each is not Table.REV and each not in MULTI_VALUE_TABLES
 )
-#: The numbers of recent revisions that `check_newest` reads in successive passes. In total this takes tens of
+#: How many recent revisions `check_newest` reads in each successive pass. All passes together take tens of
 #: milliseconds, or a thousand page reads if nothing is cached.
 _NEWEST_REVISIONS: Final = (1, 2, 8, 32, 128, 512)
 _NEWEST_ROWS_MAX: Final = 1_024
@@ -27,7 +27,7 @@ _UNDECODABLE: Final = (struct.error, msgspec.DecodeError, UnicodeDecodeError, In
 
 
 class Scrub:
-    """One scrub round. Call `step` until it returns True, with successive transactions of the same store."""
+    """A single scrub round. Call `step` with successive transactions on the same store until it returns True."""
 
     def __init__(self, slice_rows: int = SLICE_ROWS) -> None:
         self._slice_rows = slice_rows
@@ -47,27 +47,27 @@ class Scrub:
 
     @property
     def progress(self) -> float:
-        """The approximate share of the rows that has been checked, from 0 to 1."""
+        """The approximate fraction of rows checked so far, from 0 to 1."""
         rows = sum([check.rows for check in self._checks])
         return min(1.0, rows / max(1, self._rows_expected))
 
     def step(self, transaction: ReadTransaction) -> bool:
-        """Check one slice; return whether the round is over.
+        """Check the next slice of rows, and return whether the round is complete.
 
-        Exceptions that the tables raise for a damaged value or page propagate.
+        If a table raises an exception for a damaged value or page, the exception propagates to the caller.
         """
         if not self._position:
             self._rows_expected = sum([transaction.table(each).count() for each in Table])
         check = self._checks[self._position]
         self._position += _step(check, transaction, self._slice_rows)
         if len(self.findings) >= FINDINGS_MAX:
-            check.give_up("the round ends here, after many findings")
+            check.give_up("the scrub was stopped because it found too many problems")
             return True
         return self._position == len(self._checks)
 
 
 def scrub_whole(transaction: ReadTransaction) -> list[Finding]:
-    """Run a whole round in one transaction, and return its findings. Use this on a store without a writer."""
+    """Run a full scrub in one transaction and return its findings. Use this for a store that has no writer."""
     scrub = Scrub()
     while not scrub.step(transaction):
         pass
@@ -75,19 +75,20 @@ def scrub_whole(transaction: ReadTransaction) -> list[Finding]:
 
 
 def check_newest(transaction: ReadTransaction) -> None:
-    """Check, with bounded work, the part of a store that a lost disk write would damage.
+    """Check the parts of a store that a lost disk write would damage, doing a bounded amount of work.
 
-    A writer calls this at startup, when its cache (`zetcd.core.mvcc.recent_changes`) cannot detect lost writes yet.
+    The store's writer calls this at startup, because its cache (`zetcd.core.mvcc.recent_changes`) cannot detect lost
+    writes at that point.
 
     Raises:
-        Exception: `ReadTable.damaged`, with the first finding.
+        Exception: the exception that `ReadTable.damaged` creates for the first finding.
     """
     findings: list[Finding] = []
     for check in (State(findings), *[SmallTable(each, findings) for each in _SMALL_TABLES]):
         _step(check, transaction, _NEWEST_ROWS_MAX)
     last = load_state(transaction).current_revision
-    # Start with the newest revision and widen the range. Records are read forwards, so a single pass could reach its
-    # limit on large, older records.
+    # Start with the newest revision and widen the range. Records are read oldest first, so a single pass could use up
+    # its budget on large, older records.
     for revisions in _NEWEST_REVISIONS:
         records = Records(findings, pack_key(max(0, last + 1 - revisions), 0))
         if not _step(records, transaction, _NEWEST_ROWS_MAX) or revisions >= last:

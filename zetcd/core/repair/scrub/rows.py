@@ -1,4 +1,4 @@
-"""Walks over the rows of one table in slices, each in another transaction, and checks their order."""
+"""Iterates over a table's rows and checks their order, using a separate transaction for each slice."""
 
 from __future__ import annotations
 
@@ -10,18 +10,19 @@ from typing import Final, NamedTuple
 from zetcd.core.mvcc.backend import MULTI_VALUE_TABLES, ReadTransaction, Table
 from zetcd.core.mvcc.key_blocks import FIRST
 
-#: Number of rows in one slice. A slice takes about a millisecond if cached, and otherwise one disk read per row.
+#: Number of rows per slice. A slice takes about a millisecond if its rows are cached; otherwise it costs one disk read
+#: per row.
 SLICE_ROWS: Final = 256
-#: Reading this many bytes is as much work as one row.
+#: Reading this many bytes counts as the same amount of work as reading one row.
 BYTES_PER_ROW: Final = 4 * 1024
 
 
 class Finding(NamedTuple):
-    """One instance of damage. Its text is logged, so it contains no keys or values of clients."""
+    """A problem found by a scrub. The text is logged, so it must not contain client keys or values."""
 
     table: Table
     text: str
-    #: Whether the damage ended the check, leaving the rest of the table unread.
+    #: Whether the damage aborted the check, leaving the rest of the table unread.
     is_final: bool = False
 
     def __str__(self) -> str:
@@ -32,14 +33,14 @@ class Check:
     """One of the checks that make up a scrub round."""
 
     def __init__(self, table: Table, findings: list[Finding]) -> None:
-        """Check ``table``, and append any damage to ``findings``."""
+        """Create a check for ``table`` that appends any damage it detects to ``findings``."""
         self.table = table
         self.findings = findings
-        #: Number of rows that were checked.
+        #: Number of rows checked so far.
         self.rows = 0
 
     def step(self, transaction: ReadTransaction, rows_max: int) -> bool:
-        """Check a slice; return whether it was the last one."""
+        """Check the next slice of rows, and return whether it was the last one."""
         raise NotImplementedError
 
     def found(self, text: str, table: Table | None = None) -> None:
@@ -47,17 +48,20 @@ class Check:
         self.findings.append(Finding(self.table if table is None else table, text))
 
     def give_up(self, text: str) -> None:
-        """Note damage that ends this check."""
+        """Record damage that prevents this check from continuing."""
         self.findings.append(Finding(self.table, text, is_final=True))
 
 
 class Walk(Check):
-    """Visits the rows of a table. It stops at the table's original last key, so new writes cannot prolong it."""
+    """A check that visits every row in a table.
+
+    The table's last key is recorded at the start and the walk stops there, so new writes cannot prolong it.
+    """
 
     def __init__(self, table: Table, findings: list[Finding], start: bytes = FIRST) -> None:
         """Start at the first row whose key is at least ``start``."""
         super().__init__(table, findings)
-        #: The first row of the next slice, which may have been deleted by then.
+        #: The row at which the next slice starts. This row may be deleted before the slice is read.
         self._next = (start, b"")
         self._last_key: bytes | None = None
 
@@ -66,7 +70,7 @@ class Walk(Check):
         raise NotImplementedError
 
     def visit(self, key: bytes, value: bytes) -> int:
-        """Check one row; return how many bytes were read for it."""
+        """Check one row, and return the number of bytes read."""
         raise NotImplementedError
 
     def step(self, transaction: ReadTransaction, rows_max: int) -> bool:
@@ -79,7 +83,7 @@ class Walk(Check):
         for count, row in enumerate(self._rows(transaction, rows_max + 1)):
             place = row if has_many else (row[0], b"")
             if place < least or place == before:
-                self.give_up(f"the rows after the first {self.rows} are out of order")
+                self.give_up(f"rows are out of order after row {self.rows}")
                 return True
             if count == rows_max or bytes_left <= 0:
                 self._next = place

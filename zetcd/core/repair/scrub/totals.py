@@ -1,4 +1,4 @@
-"""Checks the store-wide data: the state, the small tables, the key counts and the usage."""
+"""Checks store-wide data, namely the store state, the small tables, the key counts and the usage totals."""
 
 from __future__ import annotations
 
@@ -39,15 +39,15 @@ class State(Check):
             state.compact_finished_revision <= state.compact_revision <= state.current_revision
         )
         if not is_ascending or not state.current_revision:
-            self.found(f"the state contradicts itself: {state}")
+            self.found(f"the store state is inconsistent: {state}")
         records, entries = (transaction.table(each).count() for each in (Table.REV, Table.INDEX))
         if records != entries:
-            self.found(f"{entries} entries for {records} records", Table.INDEX)
+            self.found(f"found {entries} entries for {records} records", Table.INDEX)
         return True
 
 
 class SmallTable(Walk):
-    """Checks that each row of a small table can be found by its key, and that none is missing."""
+    """Checks that every row in a small table can be looked up by its key, and that no rows are missing."""
 
     def begin_slice(self, transaction: ReadTransaction) -> None:
         self._table = table = transaction.table(self.table)
@@ -58,12 +58,12 @@ class SmallTable(Walk):
 
     def visit(self, key: bytes, value: bytes) -> int:
         if self._table.find(key) != value:
-            self.found(f"row {self.rows + 1} is not found by its key")
+            self.found(f"row {self.rows + 1} cannot be looked up by its key")
         return len(value)
 
 
 class Counts(Check):
-    """Checks that each block of the index has as many live keys as its count says."""
+    """Checks that the number of live keys in each index block matches the stored count."""
 
     def __init__(self, findings: list[Finding]) -> None:
         super().__init__(Table.COUNT, findings)
@@ -87,7 +87,7 @@ class Counts(Check):
             self.found(
                 f"block {self.rows}: the stored count is {live} keys, but {live_count(entries)} are present"
             )
-        # Stop without a finding if the blocks are out of order, because `SmallTable` reports that.
+        # If the blocks are out of order, stop without reporting a problem, because `SmallTable` reports it.
         if stop is None or not self._next < stop <= self._last_key:
             return True
         self._next = stop
@@ -95,14 +95,14 @@ class Counts(Check):
 
 
 def _are_counts_current(transaction: ReadTransaction) -> bool:
-    """Return whether the counts are up to date. Version 0.1.0 writes without maintaining them."""
+    """Return whether the key counts are up to date. Version 0.1.0 does not update them when it writes."""
     packed = transaction.table(Table.META).get(COUNTED_AT_KEY)
     index = load_consistent_index(transaction)
     return packed is not None and COUNTED_AT.unpack(packed)[0] == index
 
 
 class UsageSums:
-    """Recomputes the usage of each limit at one revision, by walking the index."""
+    """Recomputes the usage for each limit at a fixed revision by walking the index."""
 
     def __init__(self, transaction: ReadTransaction) -> None:
         """Read the stored usage and the revision from ``transaction``."""
@@ -110,33 +110,33 @@ class UsageSums:
         self._stored = [] if usage is None else usage.uses
         self._sums = Usage([Use(use.holder, use.spans, place=use.place) for use in self._stored])
         self._revision = load_state(transaction).current_revision
-        #: The last key that was added to the sums. Its older changes are skipped.
+        #: The key most recently added to the totals. Older changes to this key are skipped.
         self._key = b""
-        #: Whether usage is being summed. It is False if there are no limits, or once the revision is compacted.
+        #: Whether usage is being totaled. False if there are no limits or the revision has been compacted.
         self.is_adding = bool(self._stored)
 
     def begin_slice(self, transaction: ReadTransaction) -> None:
-        """Give up if the revision has been compacted."""
+        """Stop totaling usage if the revision being checked has been compacted."""
         if self.is_adding and load_state(transaction).compact_revision > self._revision:
             self.is_adding = False
 
     def add(self, key: bytes, main: Revision, size: int) -> None:
-        """Add a change to the sums if it was its key's newest at the checked revision.
+        """Add a change to the totals if it is the latest change to its key as of the revision being checked.
 
-        Pass the changes of a key newest first, with a ``size`` of 0 for a deletion.
+        Pass each key's changes from newest to oldest, and use a ``size`` of 0 for a deletion.
         """
         if main <= self._revision and key != self._key:
             self._key = key
             self._sums.note(key, 0, size)
 
     def findings(self) -> list[Finding]:
-        """Return the limits whose stored usage is wrong. Call this after the last key."""
+        """Return a finding for each limit whose stored usage is incorrect. Call this after adding the last key."""
         pairs = zip(self._stored, self._sums.uses, strict=True) if self.is_adding else ()
         return [
             Finding(
                 Table.AUTH,
-                f"a limit counts {use.keys} keys and {use.stored_bytes} bytes at revision "
-                f"{self._revision}, but the store has {found.keys} and {found.stored_bytes}",
+                f"the recorded usage for a limit is {use.keys} keys and {use.stored_bytes} bytes at revision "
+                f"{self._revision}, but the actual usage is {found.keys} keys and {found.stored_bytes} bytes",
             )
             for use, found in pairs
             if (use.keys, use.stored_bytes) != (found.keys, found.stored_bytes)

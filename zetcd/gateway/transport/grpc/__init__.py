@@ -1,27 +1,30 @@
-r"""gRPC over HTTP/2 for a server, without I/O: bytes and time in, calls out, and back.
+r"""A sans-I/O server implementation of gRPC over HTTP/2.
+
+Given received bytes and the current time, it produces calls. It also encodes the responses back into bytes.
 
 How it works
-    gRPC uses a small part of HTTP/2, and sends the same header blocks over and over. This package is optimized for that
-    case, instead of building on a general HTTP/2 library. A request's header block is looked up by its bytes, a whole
-    call in one DATA frame becomes an event without being copied repeatedly, and a response is three frames built mostly
-    from constants. Everything else (padding, windows, continuations, resets, floods) takes a slower path, and is
-    implemented in full.
+    gRPC uses only a small subset of HTTP/2 and sends the same header blocks repeatedly. This package is optimized for
+    that pattern rather than built on a general-purpose HTTP/2 library. Request header blocks are looked up by their raw
+    bytes, a call that fits in one DATA frame becomes an event without repeated copying, and a response consists of
+    three frames built mostly from constants. Everything else (padding, windows, continuations, resets and flood
+    protection) is fully implemented but takes a slower path.
 
-    This package has no socket, clock or event loop. The driver (`zetcd.gateway.transport.grpc_server`) works in turns:
+    This package does not use sockets, a clock or an event loop. Its driver (`zetcd.gateway.transport.grpc_server`)
+    makes the following calls in each event loop iteration:
 
-        receive(number, data, now)     any number of connections, bytes cut anywhere
-        take_events() → [Event]          the batch of this turn, for the application
-        answer, send, finish, …          now, or in a later turn
-        take_output() → [Output]         one chunk of bytes for each connection
-        next_timer, handle_timer(now)    deadlines, keep-alive, time-outs
+        receive(number, data, now)       for any number of connections; data may be split anywhere
+        take_events() → [Event]          this iteration's batch of events for the application
+        answer, send, finish, …          now or in a later iteration
+        take_output() → [Output]         one chunk of bytes per connection
+        next_timer, handle_timer(now)    deadlines, keep-alives, timeouts
 
-    A call is named by a *token*, an integer that is never used again. Output for a call that has ended is dropped, so
-    the application need not check first.
+    Each call is identified by a *token*, an integer that is never reused. Output for a call that has already ended is
+    discarded, so the application does not need to check before sending.
 
         unary, server stream     Call(token, head, message, deadline)
         client stream, bidi      Opened, StreamMessage…, HalfClosed
-        any                      Closed(token, ending) when it ended by itself: cancelled, deadline,
-                                 connection lost, refused; never after the application's own end
+        any                      Closed(token, ending) on cancellation, deadline expiry, connection
+                                 loss or rejection; never after the application finishes the call
 
 Worked example
     >>> from zetcd.api.http2.frames import *
@@ -44,18 +47,19 @@ Worked example
     (True, False)
 
 Flow control
-    A slow client delays no other client. Data that exceeds the window is queued on its stream. Streams that may send
-    take turns of one frame (16 KiB), connections take turns of 128 KiB. A stream's queue is bounded: beyond its limit
-    `send` returns FULL, and `Writable` says when to resume. Messages of any size can be sent in parts
-    (`begin_message`, `send_part`), so that a list of 100 MB costs the gateway one queue, not 100 MB. A response that
-    is built whole stays in memory until it is sent, so before it builds one that may be large, the application asks
-    `takes_answer`. In the other direction `hold` keeps a client from sending more than a window.
+    A slow client does not delay other clients. Data that does not fit in the window is queued on its stream. Sending is
+    scheduled round-robin, with one frame (16 KiB) at a time per stream and 128 KiB at a time per connection. Stream
+    queues are bounded. When a queue is full, `send` returns FULL, and a `Writable` event later signals that sending can
+    resume. Messages of any size can be sent in parts (`begin_message`, `send_part`), so a 100 MB range response only
+    needs one queue's worth of memory. A response that is built all at once remains in memory until it has been sent, so
+    the application calls `takes_answer` before building one that could be large. In the receive direction, `hold`
+    prevents a client from sending more than one window of data.
 
     ============  ======================  ====================  ===================================
-    bounded       per stream              per connection        per process
+    limit on      per stream              per connection        per process
     ============  ======================  ====================  ===================================
-    unsent        FULL                    FULL, large answers   the connection with the most is
-                                          are not made yet      closed
+    unsent        FULL                    FULL, large responses the connection with the largest
+                                          are deferred          backlog is closed
     received      RESOURCE_EXHAUSTED      closed windows, then  closed windows, then
                                           RESOURCE_EXHAUSTED    RESOURCE_EXHAUSTED
     streams                               REFUSED_STREAM        REFUSED_STREAM
@@ -63,24 +67,24 @@ Flow control
     frames, pings                         ENHANCE_YOUR_CALM
     ============  ======================  ====================  ===================================
 
-    All limits are in `options`, each with its reason.
+    All limits are defined in `options`, along with the rationale for each.
 
 Why caching header blocks is safe
-    The meaning of a block depends on its bytes and on HPACK's dynamic table. A block is cached only if decoding it left
-    the table unchanged, and the cache is cleared whenever the table changes. Cached bytes therefore always decode to
-    the same fields.
+    How a header block decodes depends on its bytes and on the HPACK dynamic table. A block is cached only if decoding
+    it did not modify the table, and the cache is cleared whenever the table changes. A cached block therefore always
+    decodes to the same fields.
 
-Frames, header blocks and messages are in `zetcd.api.http2`, which the client uses too.
+Frame, header block and message encoding is implemented in `zetcd.api.http2`, which is shared with the client.
 
 Sources
     RFC 9113 (HTTP/2), RFC 7541 (HPACK), "gRPC over HTTP2", gRPC proposals A8 and A9 (keep-alive).
 
 Limits
-    Responses are never compressed; every client must accept the identity encoding. Requests compressed with
-    anything but gzip are refused with UNIMPLEMENTED, as gRPC specifies. Responses carry no metadata other than the
-    status, its text and its details. RFC 7540 priorities are ignored, as RFC 9113 advises, and there is no server
-    push. Requests that are not gRPC are passed on if `serve_requests` was called, and otherwise get 415 or 405.
-    Frames are limited to 16 KiB in both directions.
+    Responses are never compressed, since all clients must accept the identity encoding. Requests compressed with
+    anything other than gzip are rejected with UNIMPLEMENTED, as the gRPC specification requires. The only response
+    metadata is the status code, message and details. RFC 7540 priorities are ignored, as RFC 9113 recommends, and
+    server push is not supported. Non-gRPC requests are passed to the application if `serve_requests` has been called,
+    and otherwise receive a 415 or 405 response. Frames are limited to 16 KiB in both directions.
 """
 
 from zetcd.api.http2.codes import OK, ErrorCode, GrpcStatus

@@ -1,4 +1,4 @@
-"""Builds response header blocks, as constants where possible, and implements gRPC's percent encoding."""
+"""Builds response header blocks, precomputing them where possible, and implements gRPC's percent encoding."""
 
 from __future__ import annotations
 
@@ -11,28 +11,28 @@ from zetcd.api.http2.frames import FRAME_PAYLOAD_BYTES_MAX
 from zetcd.api.http2.hpack import pack_field, pack_status
 from zetcd.errors import Code
 
-#: The headers of every response that has a message.
+#: Headers sent with every response that contains a message.
 ANSWER_HEADERS: Final = pack_status(200) + pack_field(b"content-type", b"application/grpc")
-#: The trailers of every successful call.
+#: Trailers sent for every successful call.
 OK_TRAILERS: Final = pack_field(b"grpc-status", b"0")
 #: The encodings that the server accepts.
 ACCEPTED_ENCODINGS: Final = b"identity,gzip"
-#: The size limit of a status text. Even when percent encoding triples it, the text fits in one frame.
+#: Maximum size of a status message. The message fits in one frame even if percent encoding triples its size.
 _MESSAGE_BYTES_MAX: Final = 4096
 
 _PLAIN: Final = frozenset(range(0x20, 0x7F)) - {ord("%")}
 
 
 def percent_encode(message: str) -> bytes:
-    """Percent-encode a text for the ``grpc-message`` trailer."""
+    """Percent-encode a string for the ``grpc-message`` trailer."""
     data = message.encode("utf-8", "replace")[:_MESSAGE_BYTES_MAX]
-    # Drop any partial character that the truncation left, because it would not decode.
+    # Truncation may have split a multibyte character. Drop the remainder so that the result can be decoded.
     data = data.decode("utf-8", "ignore").encode()
     return b"".join(bytes((byte,)) if byte in _PLAIN else b"%%%02X" % byte for byte in data)
 
 
 def trailers_of(status: GrpcStatus) -> bytes:
-    """Return the trailer block that ends a call with ``status``."""
+    """Return the encoded trailer block for ``status``."""
     if status.details:
         return _trailers(status)
     return OK_TRAILERS if status.code is Code.OK else _cached_trailers(status)
@@ -47,15 +47,15 @@ def _trailers(status: GrpcStatus) -> bytes:
     if status.details:
         details = base64.b64encode(status.details).rstrip(b"=")
         detailed = block + pack_field(b"grpc-status-details-bin", details)
-        # Details that would need a second frame are dropped, because the status matters more.
+        # Drop the details if they would require a second frame, since the status itself is more important.
         block = detailed if len(detailed) <= FRAME_PAYLOAD_BYTES_MAX // 2 else block
     return block
 
 
-#: Trailers are cached, because most error texts do not depend on the request.
+#: Trailers are cached because most error messages are the same for every request.
 _cached_trailers: Final = lru_cache(maxsize=256)(_trailers)
 
 
 def http_headers(status: int, content_type: str) -> bytes:
-    """Return the response headers for a request that is not gRPC."""
+    """Return the response headers for a non-gRPC request."""
     return pack_status(status) + pack_field(b"content-type", content_type.encode())

@@ -1,6 +1,6 @@
-"""The state of one connection, and the state that all connections share.
+"""Per-connection state, and the state shared by all connections.
 
-This module holds only state. The functions that change it are in `receiving`, `sending` and `liveness`.
+This module only defines the state. The functions that modify it are in `receiving`, `sending` and `liveness`.
 """
 
 from __future__ import annotations
@@ -19,11 +19,11 @@ from zetcd.gateway.transport.grpc.routes import HeadReader, RouteReader
 from zetcd.gateway.transport.grpc.stream import Stream
 from zetcd.gateway.transport.grpc.timers import TimerWheel
 
-#: The number of low bits of a token that hold the stream id. The higher bits hold the connection number.
+#: Number of low-order token bits used for the stream id. The remaining bits contain the connection number.
 STREAM_ID_BITS: Final = 31
-#: A stream that could send nothing for this long counts as stalled.
+#: A stream is considered stalled if it has been unable to send anything for this long.
 _CHECK_SECONDS: Final = 1.0
-#: The queue limit is multiplied by this factor for single-key reads, so that they can overtake lists.
+#: The queue limit is multiplied by this factor for single-key reads, so that they are not held up by range reads.
 SMALL_ANSWER_FACTOR: Final = 4
 
 
@@ -33,7 +33,7 @@ def connection_of(token: int) -> int:
 
 
 class Shared:
-    """The state that all connections of a process share: limits, totals, events and deadlines."""
+    """State shared by all connections in a process: limits, totals, events and deadlines."""
 
     __slots__ = (
         "assembling_bytes",
@@ -64,17 +64,18 @@ class Shared:
         self.options = options
         self.head_reader = HeadReader(methods, options.header_list_bytes_max)
         self.connections: dict[int, Connection] = {}
-        #: How often each limit has ended a call or a connection.
+        #: Number of calls and connections terminated by each limit.
         self.refusals: Counter[str] = Counter()
         #: Events that the application has not collected yet.
         self.events: list[Event] = []
-        #: Calls that ended in the turn in which they arrived, and so need not be reported to the application.
+        #: Calls that arrived and ended within the same event loop iteration. These do not need to be reported to the
+        #: application.
         self.cancelled: dict[int, None] = {}
-        #: Connections that may have something to write.
+        #: Connections that may have pending output.
         self.dirty: dict[int, Connection] = {}
-        #: Connections with delayed PING acknowledgements, oldest first.
+        #: Connections with delayed PING acknowledgments, oldest first.
         self.holding: dict[int, Connection] = {}
-        #: Fragments of unfinished long header blocks by connection, oldest first.
+        #: Fragments of long header blocks that are still incomplete, keyed by connection, oldest first.
         self.long_blocks: dict[int, list[bytes]] = {}
         #: Whether plain HTTP requests are served.
         self.serves_requests = False
@@ -83,19 +84,19 @@ class Shared:
         self.stream_count = 0
         self.queued_bytes = 0
         self.assembling_bytes = 0
-        #: The connections that are waiting for a window grant, in queue order; see `intake`.
+        #: Queue of connections waiting for a window grant. See `intake`.
         self.wanting: OrderedDict[int, Connection] = OrderedDict()
-        #: The connections whose grants count towards the limit, ordered by `Connection.granted_at`.
+        #: Connections whose window grants count toward the limit, ordered by `Connection.granted_at`.
         self.granted: OrderedDict[int, Connection] = OrderedDict()
         #: The connections with enlarged stream windows, ordered by the time of their last large request.
         self.wide: OrderedDict[int, Connection] = OrderedDict()
         self.intake_bytes = 0
         self.waiting_bytes = 0
-        #: Whether connection windows stay open even while many calls wait for the application.
+        #: Whether to keep connection windows open even when many calls are waiting to be processed.
         self.keeps_windows_open = False
-        #: Call tokens, scheduled by deadline.
+        #: Deadline timers, keyed by call token.
         self.deadlines: TimerWheel[int] = TimerWheel()
-        #: Connection numbers, scheduled by the time of their next check.
+        #: Timers for each connection's next liveness check, keyed by connection number.
         self.connection_timers: TimerWheel[int] = TimerWheel()
 
 
@@ -105,92 +106,96 @@ class Reading:
     __slots__ = ("checked_at", "sent_bytes", "stalled_bytes", "taken_bytes")
 
     def __init__(self) -> None:
-        #: The total number of queued bytes that have been sent.
+        #: The total number of bytes sent from the queues so far.
         self.taken_bytes = 0
-        #: The bytes that were queued on stalled streams at the last check.
+        #: Number of bytes queued on stalled streams as of the last check.
         self.stalled_bytes = 0
         #: When the streams were last checked for stalls.
         self.checked_at = float("-inf")
-        #: The bytes sent by each stream that had a closed window at the last check.
+        #: Bytes sent so far on each stream whose window was closed at the last check.
         self.sent_bytes: dict[int, int] = {}
 
 
 class Connection:
-    """One HTTP/2 connection.
+    """The state of a single HTTP/2 connection.
 
     Invariants:
         - `queued_bytes` and `assembling_bytes` are sums over `streams`, and are included in `shared`'s totals.
-        - `ready` holds exactly the streams with `is_scheduled`, which have queued output and an open window.
-        - After `is_closed`, `streams` is empty and only `output` remains to be written.
-        - The connection is in `shared.holding` exactly while it has `acks`.
+        - A stream is in `ready` if and only if `is_scheduled` is set. Such streams have queued output and an open
+          window.
+        - Once `is_closed` is set, `streams` is empty and only `output` remains to be written.
+        - The connection is in `shared.holding` if and only if `acks` is not empty.
     """
 
     def __init__(self, number: int, shared: Shared, now: float, common_name: str = "") -> None:
-        """Create a connection that has received nothing yet. See `Head` for ``common_name``."""
+        """Initialize a new connection. See `Head` for ``common_name``."""
         options = shared.options
         self.number = number
         self.shared = shared
         self.options = options
         #: The current time, as passed in by the caller.
         self.now = now
-        # Input. The first bytes are kept here until the client's protocol is known.
+        # Input state. The first bytes are buffered here until the client's protocol has been detected.
         self.greeting = b""
         self.is_http2 = False
         self.has_settings = False
-        #: Output is delayed until this time or until a request arrives. It is 0 if output is not delayed.
+        #: Output is delayed until this time or until a request arrives. A value of 0 means no delay.
         self.silent_until = 0.0
-        #: The bytes of an incomplete frame.
+        #: Buffer for a partially received frame.
         self.partial = b""
         self.routes = RouteReader(shared.head_reader, common_name)
-        #: The stream whose header block continues in a CONTINUATION frame, or 0 if there is none.
+        #: Id of the stream that is expecting a CONTINUATION frame, or 0 if there is none.
         self.continued_id = 0
         self.continued_flags = 0
         self.fragments: list[bytes] = []
         self.receive_window = options.connection_window_bytes
 
-        # Streams.
+        # The open streams, keyed by stream id.
         self.streams: dict[int, Stream] = {}
         self.last_stream_id = 0
-        #: The most recent ranges of ids below `last_stream_id` that were never opened.
+        #: The most recent ranges of stream ids below `last_stream_id` that the client skipped.
         self.skipped: deque[tuple[int, int]] = deque(maxlen=32)
-        #: The most recent streams that the server closed while the client may still be sending.
+        #: Streams that the server recently closed but on which the client may still be sending.
         self.reset_ids: dict[int, None] = {}
         self._start_intake(now)
 
-        # Output.
+        # Output waiting to be written to the socket.
         self.output: list[bytes] = []
-        #: PING acknowledgements that wait for other output. `acks_since` is when the oldest was queued.
+        #: PING acknowledgments waiting to be sent along with other output. `acks_since` is the time at which the oldest
+        #: one was queued.
         self.acks: list[bytes] = []
         self.acks_since = 0.0
         self.output_bytes = 0
         self.send_window = WINDOW_BYTES_DEFAULT
         self.stream_send_window = WINDOW_BYTES_DEFAULT
-        #: The largest DATA payload that we send. It is the unit of fair scheduling, and never exceeds the peer's limit.
+        #: Maximum size of an outgoing DATA payload. This is the unit of fair scheduling, and it never exceeds the
+        #: peer's limit.
         self.payload_bytes_max = FRAME_PAYLOAD_BYTES_MAX
         self.ready: deque[Stream] = deque()
         self.queued_bytes = 0
         self.reading = Reading()
-        #: Whether the socket is currently full, and since when.
+        #: Whether the socket's send buffer is full, and when it became full.
         self.is_paused = False
         self.paused_at = 0.0
-        #: Whether the socket closes once `output` is written, and the reason.
+        #: Whether to close the socket once `output` has been written, and the reason for closing it.
         self.is_closed = False
         self.close_reason = ""
 
-        # Liveness.
+        # State used for liveness checks.
         self.connected_at = now
         self.received_at = now
-        #: When our unanswered PING was sent, or None if there is none.
+        #: When the server's outstanding PING was sent, or None if there is none.
         self.pinged_at: float | None = None
         self.client_pinged_at = float("-inf")
         self.ping_strikes = 0
-        #: Whether a response was sent since the client's last PING, which resets `ping_strikes`.
+        #: Whether a response has been sent since the client's last PING. If so, `ping_strikes` will be reset.
         self.has_answered = False
-        #: When `liveness.check` runs next. `timer_slot` is the slot of that check in the timer wheel.
+        #: When `liveness.check` will next run. `timer_slot` is that check's slot in the timer wheel.
         self.timer_at = float("inf")
         self.timer_slot = 0
         self._start_welcome()
-        #: The number of recent messages and full DATA frames. Each lets the client send a few frames without content.
+        #: Number of recent messages and full DATA frames. For each one, the client may send a few frames that carry no
+        #: data.
         self.useful_count = 0
         self.resets = TokenBucket(options.resets_per_second, options.resets_burst)
         self.idle_frames = TokenBucket(options.idle_frames_per_second, options.idle_frames_burst)
@@ -199,31 +204,31 @@ class Connection:
         """Initialize the graceful shutdown state."""
         self.is_draining = False
         self.drain_until = float("inf")
-        #: Whether the final GOAWAY has been sent, so that new streams are ignored.
+        #: Whether the final GOAWAY has been sent. New streams are ignored after that point.
         self.is_last_call_over = False
-        #: The streams that the final GOAWAY will report as unprocessed. Once there is one, new streams are ignored.
+        #: Streams that the final GOAWAY will report as unprocessed. New streams are ignored once this is non-empty.
         self.unread_ids: dict[int, None] = {}
-        #: The highest stream id that was not ignored. It is valid only if `unread_ids` is not empty.
+        #: The highest stream id that was accepted. Only valid if `unread_ids` is non-empty.
         self.last_taken_id = 0
 
     def _start_intake(self, now: float) -> None:
-        """Initialize the accounting of received request bytes."""
+        """Initialize the counters that track received request data."""
         self.assembling_bytes = 0
         #: The streams that are waiting for a window grant; see `intake`.
         self.wanting: OrderedDict[int, Stream] = OrderedDict()
-        #: The size of each stream's grant.
+        #: Size of each stream's window grant.
         self.grants: dict[int, int] = {}
-        #: When a grant last ended.
+        #: The last time a window grant was released.
         self.granted_at = now
-        #: The bytes that `widen` added to each stream's window. They are still accepted after `narrow`, because
-        #: data may be in flight.
+        #: Number of bytes that `widen` added to each stream's window. This extra data is still accepted after `narrow`,
+        #: because it may already be in flight.
         self.extra_window = 0
         self.intake_bytes = 0
-        #: Size of the complete calls that wait for the application.
+        #: Total size of the fully received calls that are waiting to be processed.
         self.waiting_bytes = 0
 
     def token_of(self, stream_id: int) -> int:
-        """Return the token of a stream."""
+        """Return the call token for a stream."""
         return self.number << STREAM_ID_BITS | stream_id
 
     def put(self, frame: bytes) -> None:
@@ -233,7 +238,7 @@ class Connection:
 
 
 class Protocol(IntEnum):
-    """The protocol that a connection's first bytes indicate."""
+    """The protocol detected from a connection's first bytes."""
 
     UNDECIDED = 0
     HTTP2 = 1
@@ -241,9 +246,10 @@ class Protocol(IntEnum):
 
 
 def protocol_of(seen: bytes) -> Protocol:
-    """Return the protocol of a connection whose first bytes are ``seen``.
+    """Detect a connection's protocol from the bytes received so far.
 
-    Every HTTP/1.1 method differs from ``PRI`` by its second byte, so the first packet is enough to decide.
+    Every HTTP/1.1 method differs from ``PRI`` within the first two bytes, so the first packet is enough to tell them
+    apart.
     """
     if seen.startswith(PREFACE):
         return Protocol.HTTP2
@@ -251,11 +257,11 @@ def protocol_of(seen: bytes) -> Protocol:
 
 
 def takes_answer(connection: Connection, now: float, *, is_small: bool) -> bool:
-    """Return whether the connection has room for another response. If not, the caller retries shortly.
+    """Return whether the connection can accept another response. If not, the caller should retry shortly.
 
-    A response stays in memory until it is sent, so the application asks first, and waits while the connection has
-    too much output queued. Stalled streams do not count, because a proxy serves many clients on one connection, and
-    one that has stopped reading must not block the others.
+    A response remains in memory until it has been sent, so the application checks before building one and waits if the
+    connection has too much queued output. Stalled streams are not counted, because a proxy multiplexes many clients
+    over one connection and a client that has stopped reading must not block the others.
     """
     options, shared = connection.options, connection.shared
     if shared.queued_bytes >= options.process_queue_bytes_max and connection.queued_bytes:
@@ -271,7 +277,7 @@ def takes_answer(connection: Connection, now: float, *, is_small: bool) -> bool:
 
 
 def _count_stalled(connection: Connection) -> None:
-    """Sum the queued bytes of the streams that flow control has blocked since the last check."""
+    """Sum the bytes queued on streams that have been blocked by flow control since the last check."""
     reading = connection.reading
     before, reading.sent_bytes = reading.sent_bytes, {}
     reading.stalled_bytes = 0

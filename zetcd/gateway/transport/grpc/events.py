@@ -1,7 +1,7 @@
-"""The events that the application receives: calls, stream messages, and their ends.
+"""Events delivered to the application when calls start, receive stream messages and end.
 
-A token identifies a call among all connections of a process, and is never reused. Output for a call that has ended
-is dropped. The application learns of the end from `Closed`.
+Call tokens are unique across all connections in a process and are never reused. Output for a call that has already
+ended is discarded. The `Closed` event notifies the application that a call has ended.
 """
 
 from __future__ import annotations
@@ -14,20 +14,20 @@ from zetcd.gateway.transport.grpc.head import Head
 
 
 class Ending(IntEnum):
-    """Why a call ended before the application finished it."""
+    """The reason why a call ended before the application finished it."""
 
-    #: The client reset the stream, because it cancelled the call or its own deadline passed.
+    #: The client reset the stream, either because it canceled the call or because its own deadline expired.
     CANCELLED = 1
-    #: The deadline expired at the server before the client cancelled.
+    #: The deadline expired on the server before the client canceled the call.
     DEADLINE = 2
-    #: The connection is gone.
+    #: The connection was lost.
     LOST = 3
-    #: The transport refused the call, because the client violated the protocol or a limit.
+    #: The transport rejected the call because the client violated the protocol or exceeded a limit.
     REFUSED = 4
 
 
 class Call(msgspec.Struct, frozen=True, gc=False):
-    """The complete request of a call in which the client sends one message."""
+    """A fully received request for a unary or server-streaming call."""
 
     token: int
     head: Head
@@ -37,7 +37,7 @@ class Call(msgspec.Struct, frozen=True, gc=False):
 
 
 class Opened(msgspec.Struct, frozen=True, gc=False):
-    """A client-streaming call has started. `StreamMessage` events and `HalfClosed` follow."""
+    """A client-streaming call has started. This is followed by `StreamMessage` events and then `HalfClosed`."""
 
     token: int
     head: Head
@@ -45,7 +45,7 @@ class Opened(msgspec.Struct, frozen=True, gc=False):
 
 
 class StreamMessage(msgspec.Struct, frozen=True, gc=False):
-    """A message of an `Opened` call."""
+    """A message received on a client-streaming call (see `Opened`)."""
 
     token: int
     message: bytes
@@ -65,7 +65,7 @@ class Closed(msgspec.Struct, frozen=True, gc=False):
 
 
 class Writable(msgspec.Struct, frozen=True, gc=False):
-    """The stream has room again after `send` returned FULL."""
+    """The stream can accept data again after `send` returned FULL."""
 
     token: int
 

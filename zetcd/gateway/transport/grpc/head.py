@@ -1,7 +1,7 @@
-"""Parses a request's headers into its method, timeout and encoding.
+"""Extracts the method, timeout and encoding from a request's headers.
 
-The checks can be thorough because they rarely run: heads are cached by their fields, and header blocks by their
-bytes (see `routes`). A request that cannot be served yields a `RefusedRequest`.
+Parsed headers are cached by their fields, and header blocks by their raw bytes (see `routes`). Validation therefore
+rarely runs and can afford to be thorough. A request that cannot be served results in a `RefusedRequest`.
 """
 
 from __future__ import annotations
@@ -20,42 +20,42 @@ from zetcd.gateway.transport.grpc.metrics import MethodMetrics
 
 @dataclass(frozen=True, slots=True, eq=False)
 class Method:
-    """One RPC method. Methods are compared by identity, so the application can use them as dictionary keys."""
+    """An RPC method. Methods are compared by identity, so the application can use them as dictionary keys."""
 
-    #: The value of ``:path``: ``/package.Service/Method``.
+    #: The ``:path`` header, in the form ``/package.Service/Method``.
     path: str
-    #: Whether the client sends any number of messages rather than one.
+    #: Whether the client sends a stream of messages rather than a single one.
     client_streams: bool = False
-    #: Whether the server sends any number of messages rather than one.
+    #: Whether the server sends a stream of messages rather than a single one.
     server_streams: bool = False
     metrics: MethodMetrics = field(default_factory=MethodMetrics)
 
 
 @dataclass(frozen=True, slots=True, eq=False)
 class Head:
-    """The headers of a call. Calls whose headers differ only in the timeout share one instance."""
+    """A call's parsed headers. Calls whose headers differ only in the timeout share the same instance."""
 
     method: Method
-    #: (lower-case name, value) pairs in the order received, without the headers of HTTP/2 and gRPC themselves.
+    #: (lowercase name, value) pairs in the order received, excluding the HTTP/2 and gRPC protocol headers.
     metadata: tuple[tuple[str, str], ...]
     authority: str
     #: Whether messages may be compressed with gzip.
     is_gzip: bool = False
-    #: The announced size of the request body, or None if it was not announced.
+    #: The declared size of the request body, or None if the client did not specify one.
     content_length: int | None = None
-    #: Common name of the client certificate; empty if it identifies no user.
+    #: The common name from the client certificate, or empty if it does not identify a user.
     common_name: str = ""
 
     @property
     def token(self) -> str:
-        """The auth token, taken from the same metadata as in etcd; empty if there is none."""
+        """The auth token, read from the same metadata keys as in etcd, or empty if there is none."""
         found = self.get("token")
         if found is None:
             found = self.get("authorization") or ""
         return found.removeprefix("Bearer ")
 
     def get(self, name: str) -> str | None:
-        """Return the first value of a text metadata entry, or None if there is none."""
+        """Return the first value for a text metadata key, or None if the key is absent."""
         return next((value for key, value in self.metadata if key == name), None)
 
 
@@ -66,17 +66,17 @@ REQUEST: Final = Method("", client_streams=True, server_streams=True)
 
 @dataclass(frozen=True, slots=True)
 class RefusedRequest:
-    """A request that the transport answers by itself."""
+    """A request that the transport rejects without involving the application."""
 
     #: The response's header block, or None if the request is malformed and its stream must be reset.
     block: bytes | None
     #: The response body for clients that do not speak gRPC.
     body: bytes = b""
-    #: Whether the request is not gRPC. Such a request gets a plain HTTP response once it has ended.
+    #: Whether this is a non-gRPC request. Such requests get a plain HTTP response once they have been fully received.
     is_foreign: bool = False
     #: The request's ``content-length``, or None if it has none.
     content_length: int | None = None
-    #: The parsed headers, which are used to serve the request after all if plain HTTP is enabled.
+    #: The parsed headers. If plain HTTP is enabled, they are used to serve the request instead of rejecting it.
     request: Head | None = None
 
 
@@ -85,16 +85,17 @@ MALFORMED: Final = RefusedRequest(None)
 _NAME: Final = re.compile(rb"[!#$%&'*+\-.^_`|~0-9a-z]+")
 _BAD_VALUE: Final = re.compile(rb"[\x00\r\n]|^[ \t]|[ \t]$")
 _PSEUDO: Final = frozenset({b":method", b":scheme", b":path", b":authority"})
-#: The connection-specific header fields of HTTP/1.1 (RFC 9113 §8.2.2).
+#: Connection-specific HTTP/1.1 header fields (RFC 9113 §8.2.2).
 _OF_CONNECTIONS: Final = frozenset(
     {b"connection", b"keep-alive", b"proxy-connection", b"transfer-encoding", b"upgrade"}
 )
-#: The header fields that belong to gRPC itself. All others are metadata.
+#: Header fields used by the gRPC protocol itself. All others are treated as metadata.
 _OF_GRPC: Final = frozenset(
     {"content-type", "te", "content-length", "grpc-encoding", "grpc-accept-encoding"}
 )
 _OF_ETCD: Final = frozenset({b"token", b"authorization", b"hasleader", b"client-api-version"})
-#: Metadata values are truncated to this length. A longer value can only be a proxy's token, which is invalid here.
+#: Metadata values are truncated to this length. Anything longer must be a proxy's token, which would not be valid for
+#: zetcd anyway.
 _ETCD_VALUE_BYTES_MAX: Final = 7 * 1024
 _ENCODINGS: Final = frozenset({b"", b"identity", b"gzip"})
 _TIMEOUT_DIGITS_MAX: Final = 8
@@ -103,7 +104,7 @@ _LENGTH_DIGITS_MAX: Final = 15
 
 
 def header_list_bytes(fields: Sequence[Field]) -> int:
-    """Return the size of a header list as RFC 9113 §6.5.2 counts it."""
+    """Return the size of a header list as defined in RFC 9113 §6.5.2."""
     return sum(len(name) + len(value) for name, value in fields) + (
         ENTRY_OVERHEAD_BYTES * len(fields)
     )
@@ -118,7 +119,7 @@ def parse_timeout(value: bytes) -> float | None:
 
 
 def has_valid_fields(fields: Sequence[Field], pseudo: frozenset[bytes] = _PSEUDO) -> bool:
-    """Return whether headers follow RFC 9113 §8.2 and §8.3 on names, values, order and duplicates."""
+    """Return whether the headers meet the rules in RFC 9113 §8.2 and §8.3 for names, values, order and duplicates."""
     seen: list[bytes] = []
     is_past_pseudo = False
     for name, value in fields:
@@ -182,7 +183,7 @@ def is_call(fields: Sequence[Field]) -> bool:
 
 
 def needed_fields(fields: Sequence[Field]) -> list[Field]:
-    """Return only the fields of HTTP/2 and gRPC, and the metadata that etcd's API uses."""
+    """Return only the HTTP/2 and gRPC protocol headers and the metadata used by the etcd API."""
     needed: list[Field] = []
     for name, value in fields:
         if name in _OF_ETCD:
@@ -198,7 +199,7 @@ def _metadata(fields: Sequence[Field]) -> tuple[tuple[str, str], ...]:
 
 
 def refuse(status: GrpcStatus, extra: bytes = b"") -> RefusedRequest:
-    """Return a gRPC trailers-only response that refuses a call with ``status``."""
+    """Build a gRPC trailers-only response that rejects a call with ``status``."""
     return RefusedRequest(http_headers(200, "application/grpc") + trailers_of(status) + extra)
 
 
@@ -212,7 +213,7 @@ def _is_grpc(by_name: Mapping[bytes, bytes]) -> bool:
 def _refuse_foreign(
     fields: Sequence[Field], by_name: Mapping[bytes, bytes], content_length: int | None
 ) -> RefusedRequest:
-    """Refuse a valid HTTP/2 request that is not gRPC."""
+    """Reject a request that is valid HTTP/2 but is not gRPC."""
     method = by_name[b":method"]
     if method == b"POST":
         block, text = http_headers(415, "text/plain"), b"this port speaks gRPC\n"

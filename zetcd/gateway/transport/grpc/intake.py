@@ -1,17 +1,22 @@
-"""Applies backpressure through flow-control windows while too many requests are in memory.
+"""Uses flow-control windows to apply backpressure when too many requests are buffered in memory.
 
-* A request that is larger than a stream's window needs a *grant*: a window for all the rest of it. Connections take
-  turns at grants. So a few requests arrive whole, rather than all of them in part.
-* A connection whose calls wait for the application gets no new window of its own while there are many such calls.
-  That would also stop its reads and renewals, so the application suspends this rule while no write completes.
-* Waiting for a grant costs a round trip. So a connection that sends large requests one or two at a time becomes
-  *wide*: the window of each stream holds a whole request. It is narrowed again when its requests pile up. Only a few
-  connections are wide at once. `Stream.receive_window` leaves out the extra bytes, and so can be negative.
+* A request that is larger than the stream window needs a *grant*, which is a window update covering the rest of the
+  request. Grants are issued to connections round-robin. This way, the server receives a few requests completely instead
+  of receiving all of them partially.
+* When many calls are waiting to be processed, connections with waiting calls stop getting connection-level window
+  updates. This also blocks their reads and lease renewals, so the application suspends the rule while writes are
+  stalled.
+* Waiting for a grant costs a round trip. To avoid this, a connection that sends only one or two large requests at a
+  time is made *wide*, meaning that each stream window can hold an entire request. The connection is narrowed again if
+  its requests start to pile up, and only a few connections can be wide at once. `Stream.receive_window` does not
+  include the extra bytes, so it can be negative.
 
 Invariants
-    - No deadlock: a window stays closed only because of bytes that can be freed without opening it. Those are granted
-      requests, which need no further window of their stream, and whole calls, which the application eventually takes.
-    - `intake_bytes` is the sum of `grants` and `waiting_bytes`; that of `shared` is the sum over all connections.
+    - Backpressure cannot deadlock, because a window is only kept closed by data that can be freed without opening that
+      window. This data is either a granted request, which needs no further stream window updates, or a fully received
+      call, which the application will eventually process.
+    - A connection's `intake_bytes` is the sum of its `grants` and `waiting_bytes`. The counter in `shared` is the total
+      across all connections.
 """
 
 from __future__ import annotations
@@ -36,7 +41,7 @@ def open_window(connection: Connection, stream: Stream) -> None:
 
 
 def open_connection_window(connection: Connection) -> None:
-    """Replenish a connection's window, unless it has queued calls while too many calls are queued overall."""
+    """Replenish a connection's window, unless it has queued calls and the backlog is too large."""
     options = connection.options
     window = options.connection_window_bytes
     may_hold = connection.waiting_bytes > 0 and not connection.shared.keeps_windows_open
@@ -50,7 +55,10 @@ def open_connection_window(connection: Connection) -> None:
 
 
 def widen(connection: Connection) -> None:
-    """Enlarge a connection's stream windows so that large requests need no grant, unless it has requests in memory."""
+    """Enlarge a connection's stream windows so that large requests do not need a grant.
+
+    Connections that have requests buffered in memory are not widened.
+    """
     shared, options = connection.shared, connection.options
     if connection.number in shared.wide:
         shared.wide.move_to_end(connection.number)
@@ -66,7 +74,7 @@ def widen(connection: Connection) -> None:
 
 
 def narrow(connection: Connection) -> None:
-    """Undo `widen`, for open streams too."""
+    """Undo `widen`, including for streams that are already open."""
     if connection.shared.wide.pop(connection.number, None) is not None:
         _announce_window(connection, connection.options.stream_window_bytes)
 
@@ -77,7 +85,7 @@ def _announce_window(connection: Connection, window: int) -> None:
 
 
 def ask_window(connection: Connection, stream: Stream) -> None:
-    """Open a call's window far enough for its whole request, either now or when its turn comes."""
+    """Open a stream's window enough to receive the entire request, either now or once a grant is available."""
     held_bytes = connection.assembling_bytes + connection.waiting_bytes
     if held_bytes > connection.options.connection_window_bytes:
         narrow(connection)
@@ -142,7 +150,7 @@ def _count(connection: Connection, change: int) -> None:
 
 
 def end_grant(connection: Connection, stream: Stream) -> None:
-    """Release a call's grant, because its message is complete or the call has ended."""
+    """Release a call's window grant once its message has been fully received or the call has ended."""
     shared = connection.shared
     if connection.wanting.pop(stream.id, None) is not None and not connection.wanting:
         del shared.wanting[connection.number]
@@ -156,7 +164,7 @@ def end_grant(connection: Connection, stream: Stream) -> None:
 
 
 def grants_due(shared: Shared) -> float | None:
-    """Return when `expire_grants` is next due, or None if it is not."""
+    """Return when `expire_grants` should next be called, or None if no call is needed."""
     if shared.wanting:
         for connection in shared.granted.values():
             return connection.granted_at + shared.options.grant_timeout
@@ -164,7 +172,7 @@ def grants_due(shared: Shared) -> float | None:
 
 
 def expire_grants(shared: Shared, now: float) -> None:
-    """Stop counting unused window grants towards the memory limit. The windows themselves stay open."""
+    """Stop counting unused window grants toward the memory limit. The windows themselves remain open."""
     while (due := grants_due(shared)) is not None and due <= now:
         connection = shared.granted.popitem(last=False)[1]
         _count(connection, connection.waiting_bytes - connection.intake_bytes)
@@ -173,14 +181,14 @@ def expire_grants(shared: Shared, now: float) -> None:
 
 
 def count_waiting(connection: Connection, change: int) -> None:
-    """Update the total size of the complete calls that wait for the application."""
+    """Update the total size of the fully received calls that are waiting to be processed."""
     connection.waiting_bytes += change
     connection.shared.waiting_bytes += change
     _count(connection, change)
 
 
 def holds_too_much(connection: Connection) -> bool:
-    """Return whether to refuse a call because its connection holds more than its share of request memory."""
+    """Return whether a call should be rejected because its connection exceeds its share of request memory."""
     shared, options = connection.shared, connection.options
     own = connection.assembling_bytes + connection.waiting_bytes
     limit = options.process_assembling_bytes_max

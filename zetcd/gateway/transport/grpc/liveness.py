@@ -1,11 +1,12 @@
-"""Handles pings in both directions, timeouts, and graceful shutdown.
+"""Handles incoming and outgoing pings, connection timeouts and graceful shutdown.
 
-A client gets a strike for each ping that comes too early, and is disconnected after a few. This is gRPC's rule
-(proposal A8), with etcd's values. Each connection has one timer, set to its next check.
+A client gets a strike for each ping that arrives too early, and is disconnected after a few strikes. This follows gRPC
+proposal A8 and uses etcd's values. Each connection has a single timer, which fires when its next check is due.
 
-gRPC clients measure bandwidth by sending a PING after nearly every message that they receive. While a call is open,
-the acknowledgement is delayed briefly so that it can share a write with the call's response. That halves the writes
-of a busy gateway, and the reads of its clients. (RFC 9113 §6.7 recommends sending it first.)
+gRPC clients estimate bandwidth by sending a PING after nearly every message that they receive. While a call is open,
+the server briefly delays the acknowledgment so that it can be sent in the same write as the call's response. This
+halves the number of writes on a busy gateway and the number of reads on its clients, although RFC 9113 §6.7 recommends
+sending the acknowledgment first.
 """
 
 from __future__ import annotations
@@ -29,16 +30,18 @@ from zetcd.gateway.transport.grpc.stream import FOREIGN, Stream
 _IDLE_PING_INTERVAL_MIN: Final = 7200.0
 _KEEPALIVE_PING: Final = b"keepaliv"
 _FAREWELL_PING: Final = b"farewell"
-#: The longest time that a PING acknowledgement waits for other output. It is far below any keep-alive timeout.
+#: Maximum time for which a PING acknowledgment is delayed so that it can be sent with other output. This is far below
+#: any keepalive timeout.
 ACK_HOLD_SECONDS: Final = 0.05
-#: The maximum number of delayed acknowledgements. A client normally has one or two PINGs in flight.
+#: Maximum number of delayed acknowledgments. A client normally has only one or two PINGs in flight.
 _ACKS_MAX: Final = 8
-#: During graceful shutdown, new calls are ignored after this time even if the client has not acknowledged the PING.
+#: How long a graceful shutdown waits for the client to acknowledge the PING. After that, new calls are ignored
+#: regardless.
 _FAREWELL_SECONDS: Final = 0.5
 
 
 def receive_ping(connection: Connection, opaque: bytes, *, is_ack: bool) -> None:
-    """Acknowledge a client's PING, or handle its acknowledgement of ours."""
+    """Acknowledge a client's PING, or handle the acknowledgment of a PING that the server sent."""
     if is_ack:
         connection.pinged_at = None
         if opaque == _FAREWELL_PING and connection.is_draining:
@@ -56,7 +59,7 @@ def receive_ping(connection: Connection, opaque: bytes, *, is_ack: bool) -> None
 
 
 def release_due_acks(shared: Shared, now: float) -> None:
-    """Send the PING acknowledgements that have waited long enough."""
+    """Send the delayed PING acknowledgments that are now due."""
     for connection in list(shared.holding.values()):
         if now < connection.acks_since + ACK_HOLD_SECONDS:
             return
@@ -65,7 +68,7 @@ def release_due_acks(shared: Shared, now: float) -> None:
 
 
 def acks_due(shared: Shared) -> float | None:
-    """Return when `release_due_acks` is next due, or None if it is not."""
+    """Return the time at which `release_due_acks` should next be called, or None if nothing is pending."""
     for connection in shared.holding.values():
         return connection.acks_since + ACK_HOLD_SECONDS
     return None
@@ -86,7 +89,7 @@ def _check_ping_rate(connection: Connection) -> None:
         raise ConnectionFault(ErrorCode.ENHANCE_YOUR_CALM, "too_many_pings")
 
 
-# --- the timer --------------------------------------------------------------------------------
+# --- connection timer -------------------------------------------------------------------------
 
 
 def set_timer(connection: Connection, at: float, now: float) -> None:
@@ -101,7 +104,7 @@ def set_timer(connection: Connection, at: float, now: float) -> None:
 
 
 def check(connection: Connection, now: float) -> None:
-    """Handle the connection's due timeouts and pings, and set its next timer."""
+    """Handle any timeouts and pings that are due on a connection, and reschedule its timer."""
     connection.now = now
     connection.timer_at, connection.timer_slot = float("inf"), 0
     if connection.is_closed:
@@ -119,7 +122,7 @@ def check(connection: Connection, now: float) -> None:
         return
     if connection.is_paused:
         if now >= connection.paused_at + options.write_stall_timeout:
-            end_connection(connection, "the peer does not read")
+            end_connection(connection, "the peer is not reading")
             return
         set_timer(connection, connection.paused_at + options.write_stall_timeout, now)
     if connection.is_draining:
@@ -148,14 +151,14 @@ def _check_keepalive(connection: Connection, now: float) -> None:
     set_timer(connection, due, now)
 
 
-# --- farewell ---------------------------------------------------------------------------------
+# --- graceful shutdown ------------------------------------------------------------------------
 
 
 def start_farewell(connection: Connection, now: float, until: float) -> None:
-    """Ask the client to open no more streams. Open streams must finish by the time ``until``.
+    """Tell the client to stop opening new streams. ``until`` is the deadline for open streams to finish.
 
-    This sends two GOAWAYs, as RFC 9113 §6.8 advises. The first names no last stream, since calls may be in flight.
-    The second follows one round trip later, and names the last stream.
+    Two GOAWAY frames are sent, as recommended by RFC 9113 §6.8. The first does not specify the last stream id, because
+    calls may still be in flight. The second is sent one round trip later and contains the actual last stream id.
     """
     if connection.is_closed:
         return
@@ -166,7 +169,7 @@ def start_farewell(connection: Connection, now: float, until: float) -> None:
     connection.is_draining = True
     connection.drain_until = until
     if not connection.is_http2:
-        end_connection(connection, "the server stops")
+        end_connection(connection, "the server is shutting down")
         return
     connection.put(pack_goaway(LOW_31_BITS, ErrorCode.NO_ERROR, "graceful_stop"))
     connection.put(pack_ping(_FAREWELL_PING, is_ack=False))
@@ -174,7 +177,7 @@ def start_farewell(connection: Connection, now: float, until: float) -> None:
 
 
 def end_last_call(connection: Connection) -> None:
-    """Ignore new streams from now on, and close the connection once its open streams have ended."""
+    """Stop accepting new streams, and close the connection once all open streams have finished."""
     if not connection.is_last_call_over and not connection.is_closed:
         connection.is_last_call_over = True
         connection.put(pack_goaway(_last_read_id(connection), ErrorCode.NO_ERROR, "graceful_stop"))
@@ -184,7 +187,7 @@ def end_last_call(connection: Connection) -> None:
 
 
 def leave_unread(connection: Connection, stream: Stream) -> None:
-    """During graceful shutdown, drop a call that has had no effect. The final GOAWAY reports it as unread."""
+    """During graceful shutdown, drop a call that has had no effect. The final GOAWAY reports it as unprocessed."""
     stream.head.method.metrics.end(Code.UNAVAILABLE, stream.began_at)
     forget(connection, stream)
     if connection.is_last_call_over:
@@ -200,9 +203,10 @@ def leave_unread(connection: Connection, stream: Stream) -> None:
 
 
 def _last_read_id(connection: Connection) -> int:
-    """Return the last processed stream id, for GOAWAY.
+    """Return the id of the last processed stream, for use in a GOAWAY frame.
 
-    gRPC's C core retries the streams above this id, but does not retry streams that were reset as refused.
+    gRPC's C core retries streams whose ids are higher than the one in GOAWAY, but not streams that were reset with
+    REFUSED_STREAM.
     """
     last_id = connection.last_taken_id if connection.unread_ids else connection.last_stream_id
     while last_id in connection.unread_ids:
@@ -211,9 +215,9 @@ def _last_read_id(connection: Connection) -> int:
 
 
 def close_if_done(connection: Connection) -> None:
-    """Close a connection that has sent its final GOAWAY and has no open streams."""
+    """Close the connection if the final GOAWAY has been sent and no streams remain open."""
     if connection.is_last_call_over and not connection.streams and not connection.is_closed:
-        end_connection(connection, "the server stops")
+        end_connection(connection, "the server is shutting down")
 
 
 def _check_farewell(connection: Connection, now: float) -> None:
@@ -221,6 +225,6 @@ def _check_farewell(connection: Connection, now: float) -> None:
     if connection.is_closed:
         return
     if now >= connection.drain_until:
-        close_connection(connection, ErrorCode.NO_ERROR, "the server stops")
+        close_connection(connection, ErrorCode.NO_ERROR, "the server is shutting down")
     else:
         set_timer(connection, connection.drain_until, now)

@@ -1,7 +1,7 @@
 """Parses incoming bytes into frames, and frames into calls and messages (RFC 9113).
 
-`receive` accepts bytes that are split at any point. A `ConnectionFault` ends the connection, and a `StreamFault`
-ends the stream. Token buckets limit everything that a peer could repeat indefinitely.
+The input to `receive` may be split at any byte boundary. A `ConnectionFault` closes the connection, and a `StreamFault`
+resets the stream. Any action that a peer could repeat indefinitely is rate-limited by a token bucket.
 """
 
 from __future__ import annotations
@@ -72,7 +72,7 @@ from zetcd.gateway.transport.grpc.sending import (
 )
 from zetcd.gateway.transport.grpc.stream import FOREIGN, Stream
 
-#: A window update smaller than this counts towards the rate limit for idle frames.
+#: Window updates smaller than this count toward the rate limit for frames that carry no data.
 _TINY_WINDOW_BYTES: Final = 1024
 #: The number of control frames allowed per message: a PING, its ACK, and two window updates.
 _IDLE_FRAMES_PER_USEFUL: Final = 4
@@ -87,11 +87,11 @@ _SECOND_MESSAGE = GrpcStatus(
     "cardinality violation: received multiple request messages for non-client-streaming RPC",
 )
 _CUT_SHORT = GrpcStatus(Code.INTERNAL, "unexpected EOF")
-_TOO_MUCH = GrpcStatus(Code.RESOURCE_EXHAUSTED, "too many unfinished messages")
+_TOO_MUCH = GrpcStatus(Code.RESOURCE_EXHAUSTED, "too many partially received messages")
 
 
 def start_http2(connection: Connection) -> None:
-    """Send the server's preface: its settings, and a larger connection window."""
+    """Send the server's connection preface, followed by an update that enlarges the connection window."""
     options = connection.options
     settings = {
         SETTINGS_INITIAL_WINDOW_SIZE: options.stream_window_bytes,
@@ -107,7 +107,7 @@ def start_http2(connection: Connection) -> None:
 
 
 def receive(connection: Connection, data: bytes, now: float) -> None:
-    """Process the bytes that an HTTP/2 connection has received after its preface."""
+    """Process data received on an HTTP/2 connection after the client's preface."""
     connection.now = now
     connection.received_at = now
     try:
@@ -127,7 +127,9 @@ def _read_frames(connection: Connection, data: bytes) -> None:
         length_and_type, flags, stream_id = unpack(data, position)
         length = length_and_type >> 8
         if length > FRAME_PAYLOAD_BYTES_MAX:
-            raise ConnectionFault(ErrorCode.FRAME_SIZE_ERROR, "a frame larger than agreed")
+            raise ConnectionFault(
+                ErrorCode.FRAME_SIZE_ERROR, "frame exceeds the maximum frame size"
+            )
         start = position + FRAME_HEADER_BYTES
         if start + length > end:
             break
@@ -146,16 +148,18 @@ def _read_frames(connection: Connection, data: bytes) -> None:
 
 
 def _check_expected(connection: Connection, kind: int, flags: int, stream_id: int) -> None:
-    """Check the frame type when only SETTINGS or only CONTINUATION is allowed next."""
+    """Validate the frame type when the protocol requires the next frame to be SETTINGS or CONTINUATION."""
     if not connection.has_settings:
         if kind != SETTINGS or flags & ACK:
             raise ConnectionFault(_PROTOCOL, "the first frame must be SETTINGS")
     elif kind != CONTINUATION or stream_id != connection.continued_id:
-        raise ConnectionFault(_PROTOCOL, "a header block must be continued")
+        raise ConnectionFault(
+            _PROTOCOL, "expected a CONTINUATION frame for the current header block"
+        )
 
 
 def _reset_faulty(connection: Connection, fault: StreamFault) -> None:
-    # A reset caused by the client's error counts towards the same rate limit as the client's own resets.
+    # Resets caused by client errors count toward the same rate limit as resets that the client sends.
     _spend_reset(connection)
     stream = connection.streams.get(fault.stream_id)
     reset(connection, fault.stream_id, fault.code)
@@ -174,13 +178,13 @@ def _spend_idle(connection: Connection, count: float = 1) -> None:
         connection.idle_frames.tokens += connection.useful_count * _IDLE_FRAMES_PER_USEFUL
         connection.useful_count = 0
     if not connection.idle_frames.spend(count, connection.now):
-        raise ConnectionFault(_CALM, "too many frames without content")
+        raise ConnectionFault(_CALM, "too many control or empty frames")
 
 
 def _strip_padding(payload: bytes, start: int) -> bytes:
-    """Return the payload from ``start`` without padding. The payload's first byte holds the padding length."""
+    """Strip the padding and return the payload from offset ``start``. The first byte is the padding length."""
     if not payload or payload[0] > len(payload) - 1 - start:
-        raise ConnectionFault(_PROTOCOL, "more padding than payload")
+        raise ConnectionFault(_PROTOCOL, "padding is longer than the payload")
     return payload[1 + start : len(payload) - payload[0]]
 
 
@@ -201,29 +205,29 @@ def _receive_headers(connection: Connection, flags: int, stream_id: int, payload
 
 
 def _strip_headers(stream_id: int, flags: int, payload: bytes) -> bytes:
-    """Return the fragment of a HEADERS frame without padding and priority."""
+    """Return the header block fragment of a HEADERS frame, with the padding and priority fields removed."""
     priority_bytes = 5 if flags & HAS_PRIORITY else 0
     at = 1 if flags & PADDED else 0
     if len(payload) < at + priority_bytes:
-        raise ConnectionFault(ErrorCode.FRAME_SIZE_ERROR, "HEADERS cut short")
+        raise ConnectionFault(ErrorCode.FRAME_SIZE_ERROR, "HEADERS frame is truncated")
     if priority_bytes and unpack_number(payload[at:]) & LOW_31_BITS == stream_id:
-        # A stream error would be allowed here, but the header block would then still have to be decoded.
-        raise ConnectionFault(_PROTOCOL, "a stream that depends on itself")
+        # The protocol also allows a stream error here, but that would still require decoding the header block.
+        raise ConnectionFault(_PROTOCOL, "a stream cannot depend on itself")
     return _strip_padding(payload, priority_bytes) if at else payload[priority_bytes:]
 
 
 def _receive_continuation(connection: Connection, flags: int, _: int, payload: bytes) -> None:
     if not connection.continued_id:
-        raise ConnectionFault(_PROTOCOL, "CONTINUATION of nothing")
+        raise ConnectionFault(_PROTOCOL, "CONTINUATION frame without a preceding HEADERS frame")
     fragments, options = connection.fragments, connection.options
     if not fragments:
-        raise ConnectionFault(_CALM, "too many clients are in the middle of long header blocks")
+        raise ConnectionFault(_CALM, "too many clients are sending large header blocks at once")
     fragments.append(payload)
     if (
         len(fragments) > options.continuations_max + 1
         or sum(map(len, fragments)) > options.header_block_bytes_max
     ):
-        raise ConnectionFault(_CALM, "a header block too large")
+        raise ConnectionFault(_CALM, "header block is too large")
     if flags & END_HEADERS:
         stream_id = connection.continued_id
         connection.continued_id = 0
@@ -234,7 +238,7 @@ def _receive_continuation(connection: Connection, flags: int, _: int, payload: b
         blocks = connection.shared.long_blocks
         blocks[connection.number] = fragments
         if len(blocks) > options.long_blocks_max:
-            # Drop the oldest block. Its connection is closed when it sends another frame.
+            # Drop the oldest header block. Its connection will be closed when the next frame arrives.
             blocks.pop(next(iter(blocks))).clear()
 
 
@@ -281,7 +285,7 @@ def _open(connection: Connection, stream_id: int, head: Head) -> Stream:
 
 
 def _may_open(connection: Connection, stream_id: int) -> bool:
-    """Return whether the client may open another stream. A stream that exceeds a limit is reset."""
+    """Return whether the client may open another stream, and reset the stream if it exceeds a limit."""
     if connection.is_last_call_over or connection.unread_ids:
         return False
     shared, options = connection.shared, connection.options
@@ -290,7 +294,7 @@ def _may_open(connection: Connection, stream_id: int) -> bool:
         and len(connection.streams) >= options.process_streams_max // len(shared.connections)
     ):
         shared.refusals["streams"] += 1
-        # Repeatedly opening more streams than allowed counts as a flood.
+        # Repeatedly exceeding the stream limit is treated as flooding.
         _spend_reset(connection)
         reset(connection, stream_id, ErrorCode.REFUSED_STREAM)
         return False
@@ -319,7 +323,7 @@ def _refuse_request(
 
 
 def _open_request(connection: Connection, flags: int, stream_id: int, head: Head) -> None:
-    """Begin a plain HTTP request, whose body is delivered as a stream of bytes."""
+    """Start handling a plain HTTP request. Its body is delivered as a byte stream."""
     stream = _open(connection, stream_id, head)
     stream.is_announced = True
     connection.shared.request_count += 1
@@ -329,7 +333,7 @@ def _open_request(connection: Connection, flags: int, stream_id: int, head: Head
 
 
 def _receive_late_block(connection: Connection, flags: int, stream_id: int, block: bytes) -> None:
-    """Handle a header block that opens no stream. It is either trailers or a protocol error."""
+    """Handle a header block that does not open a new stream. Anything other than trailers is a protocol error."""
     fields = connection.routes.read_trailers(block)
     stream = connection.streams.get(stream_id)
     if stream is not None:
@@ -343,7 +347,7 @@ def _receive_late_block(connection: Connection, flags: int, stream_id: int, bloc
     elif stream_id & 1 and not any(low <= stream_id < high for low, high in connection.skipped):
         raise ConnectionFault(ErrorCode.STREAM_CLOSED, "HEADERS on a closed stream")
     else:
-        raise ConnectionFault(_PROTOCOL, "HEADERS on a stream that cannot be opened")
+        raise ConnectionFault(_PROTOCOL, "HEADERS frame with an invalid id for a new stream")
 
 
 def _end_request(connection: Connection, stream: Stream) -> None:
@@ -362,7 +366,9 @@ def _receive_data(connection: Connection, flags: int, stream_id: int, payload: b
     options = connection.options
     window = connection.receive_window - size
     if window < 0:
-        raise ConnectionFault(ErrorCode.FLOW_CONTROL_ERROR, "more DATA than the window")
+        raise ConnectionFault(
+            ErrorCode.FLOW_CONTROL_ERROR, "received DATA in excess of the flow-control window"
+        )
     connection.receive_window = window
     if window < options.connection_window_bytes >> 1:
         open_connection_window(connection)
@@ -407,7 +413,10 @@ def _receive_data(connection: Connection, flags: int, stream_id: int, payload: b
 
 
 def _is_whole_call(stream: Stream, payload: bytes, bytes_max: int) -> bool:
-    """Whether this final DATA frame holds the call's only message, whole and uncompressed. That is the common case."""
+    """Return whether this final DATA frame contains the call's entire request as one uncompressed message.
+
+    Most calls arrive this way.
+    """
     return (
         PREFIX_BYTES <= len(payload) <= PREFIX_BYTES + bytes_max
         and payload[0] == 0
@@ -428,7 +437,7 @@ def _receive_late_data(connection: Connection, stream_id: int) -> None:
     raise StreamFault(stream_id, ErrorCode.STREAM_CLOSED)
 
 
-# --- everything else ------------------------------------------------------------------------------
+# --- control frames -------------------------------------------------------------------------------
 
 
 def _receive_priority(connection: Connection, _: int, stream_id: int, payload: bytes) -> None:
@@ -450,7 +459,8 @@ def _receive_rst_stream(connection: Connection, _: int, stream_id: int, payload:
         _spend_idle(connection)
         return
     if not stream.has_headers:
-        # Only a call with no response yet counts as a rapid reset. Streaming calls normally end with a reset.
+        # Count this as a rapid reset only if no response has been sent yet, because streaming calls normally end with a
+        # reset.
         _spend_reset(connection)
     announce_end(connection, stream, Ending.CANCELLED, Code.CANCELED)
     forget(connection, stream)
@@ -458,13 +468,13 @@ def _receive_rst_stream(connection: Connection, _: int, stream_id: int, payload:
 
 def _receive_settings(connection: Connection, flags: int, stream_id: int, payload: bytes) -> None:
     if stream_id:
-        raise ConnectionFault(_PROTOCOL, "SETTINGS on a stream")
+        raise ConnectionFault(_PROTOCOL, "SETTINGS frame with a nonzero stream id")
     if flags & ACK:
         _check_length(payload, 0)
         _spend_idle(connection)
         return
     if len(payload) % 6:
-        raise ConnectionFault(ErrorCode.FRAME_SIZE_ERROR, "SETTINGS cut short")
+        raise ConnectionFault(ErrorCode.FRAME_SIZE_ERROR, "SETTINGS frame is truncated")
     connection.has_settings = True
     settings = unpack_settings(payload)
     # Changing the window size requires visiting every stream.
@@ -473,7 +483,7 @@ def _receive_settings(connection: Connection, flags: int, stream_id: int, payloa
         if key == SETTINGS_INITIAL_WINDOW_SIZE:
             _resize_windows(connection, value)
         elif key == SETTINGS_MAX_FRAME_SIZE:
-            # The value is only validated, because we never send frames above the default size.
+            # The value is validated but not used, because the server never sends frames larger than the default size.
             if not FRAME_PAYLOAD_BYTES_MAX <= value <= 0xFF_FFFF:
                 raise ConnectionFault(_PROTOCOL, "SETTINGS_MAX_FRAME_SIZE out of range")
         elif key == SETTINGS_ENABLE_PUSH and value > 1:
@@ -482,7 +492,7 @@ def _receive_settings(connection: Connection, flags: int, stream_id: int, payloa
 
 
 def _resize_windows(connection: Connection, size: int) -> None:
-    """Apply a new initial window size to the open streams, whose windows may become negative."""
+    """Apply a new initial window size to all open streams. This can make their windows negative."""
     if size > WINDOW_BYTES_MAX:
         raise ConnectionFault(ErrorCode.FLOW_CONTROL_ERROR, "SETTINGS_INITIAL_WINDOW_SIZE")
     change = size - connection.stream_send_window
@@ -492,7 +502,7 @@ def _resize_windows(connection: Connection, size: int) -> None:
     for stream in connection.streams.values():
         stream.send_window += change
         if stream.send_window > WINDOW_BYTES_MAX:
-            raise ConnectionFault(ErrorCode.FLOW_CONTROL_ERROR, "a window too large")
+            raise ConnectionFault(ErrorCode.FLOW_CONTROL_ERROR, "flow-control window is too large")
         if stream.send_window > 0:
             schedule(connection, stream)
         elif stream.is_scheduled:
@@ -502,7 +512,7 @@ def _resize_windows(connection: Connection, size: int) -> None:
 
 def _receive_ping(connection: Connection, flags: int, stream_id: int, payload: bytes) -> None:
     if stream_id:
-        raise ConnectionFault(_PROTOCOL, "PING on a stream")
+        raise ConnectionFault(_PROTOCOL, "PING frame with a nonzero stream id")
     _check_length(payload, 8)
     _spend_idle(connection)
     receive_ping(connection, payload, is_ack=bool(flags & ACK))
@@ -510,10 +520,11 @@ def _receive_ping(connection: Connection, flags: int, stream_id: int, payload: b
 
 def _receive_goaway(connection: Connection, _: int, stream_id: int, payload: bytes) -> None:
     if stream_id:
-        raise ConnectionFault(_PROTOCOL, "GOAWAY on a stream")
+        raise ConnectionFault(_PROTOCOL, "GOAWAY frame with a nonzero stream id")
     if len(payload) < 8:
-        raise ConnectionFault(ErrorCode.FRAME_SIZE_ERROR, "GOAWAY cut short")
-    # A client's GOAWAY concerns server-initiated streams, and there are none. The client will close.
+        raise ConnectionFault(ErrorCode.FRAME_SIZE_ERROR, "GOAWAY frame is truncated")
+    # A client's GOAWAY applies only to server-initiated streams, and there are none. The client will close the
+    # connection itself.
     _spend_idle(connection)
 
 
@@ -525,9 +536,9 @@ def _receive_window_update(connection: Connection, _: int, stream_id: int, paylo
     if stream_id == 0:
         connection.send_window += increment
         if increment == 0:
-            raise ConnectionFault(_PROTOCOL, "a window update of 0")
+            raise ConnectionFault(_PROTOCOL, "window update with an increment of 0")
         if connection.send_window > WINDOW_BYTES_MAX:
-            raise ConnectionFault(ErrorCode.FLOW_CONTROL_ERROR, "a window too large")
+            raise ConnectionFault(ErrorCode.FLOW_CONTROL_ERROR, "flow-control window is too large")
         return
     stream = connection.streams.get(stream_id)
     if stream is None:
@@ -543,17 +554,19 @@ def _receive_window_update(connection: Connection, _: int, stream_id: int, paylo
 
 
 def _receive_push_promise(connection: Connection, _: int, __: int, ___: bytes) -> None:
-    raise ConnectionFault(_PROTOCOL, f"connection {connection.number}: PUSH_PROMISE of a client")
+    raise ConnectionFault(
+        _PROTOCOL, f"connection {connection.number}: clients must not send PUSH_PROMISE"
+    )
 
 
 def _receive_unknown(connection: Connection, _: int, __: int, ___: bytes) -> None:
-    """Ignore a frame of an extension (RFC 9113 §5.5)."""
+    """Ignore an unknown extension frame (RFC 9113 §5.5)."""
     _spend_idle(connection)
 
 
 def _check_length(payload: bytes, length: int) -> None:
     if len(payload) != length:
-        raise ConnectionFault(ErrorCode.FRAME_SIZE_ERROR, "a frame of the wrong length")
+        raise ConnectionFault(ErrorCode.FRAME_SIZE_ERROR, "invalid frame length")
 
 
 _Handler = Callable[[Connection, int, int, bytes], None]
@@ -576,7 +589,7 @@ _HANDLERS: Final[dict[int, _Handler]] = {
 
 
 def take_in(connection: Connection, stream: Stream, payload: bytes) -> None:
-    """Buffer a DATA payload, and deliver any complete messages. The stream, connection and process limits apply."""
+    """Buffer a DATA payload and deliver any complete messages, enforcing stream, connection and process limits."""
     shared = connection.shared
     if stream.head.method is REQUEST:
         connection.useful_count += 1
@@ -618,7 +631,7 @@ def _receive_message(connection: Connection, stream: Stream, message: bytes) -> 
     elif stream.message_count > 1:
         refuse_call(connection, stream, _SECOND_MESSAGE, Ending.REFUSED)
     else:
-        # The message keeps counting towards the limits, because the client can delay the end of its request.
+        # The message still counts toward the memory limits, because the client can delay ending its request.
         stream.only_message = message
         end_grant(connection, stream)
         if PREFIX_BYTES + len(message) > connection.options.stream_window_bytes:
@@ -627,7 +640,7 @@ def _receive_message(connection: Connection, stream: Stream, message: bytes) -> 
 
 
 def end_request(connection: Connection, stream: Stream) -> None:
-    """Handle the end of a call's request."""
+    """Handle the end of the client's request stream."""
     if stream.assembly:
         refuse_call(connection, stream, _CUT_SHORT, Ending.REFUSED)
     elif stream.head.method.client_streams:

@@ -1,11 +1,12 @@
 """Caches parsed request headers, so that repeated headers are not decoded again.
 
-Two caches, both plain dictionaries that are emptied when full:
-    by bytes  per connection: block → head. A block may be kept only if decoding it left the dynamic
-               table as it was, and everything kept is forgotten when a later block changes the table:
-               equal bytes then mean equal fields.
-    by fields  per process: the header fields without the timeout → head. Clients with
-               deadlines change the table with every call, so that only this one helps them.
+There are two caches. Both are plain dictionaries that are cleared when they fill up:
+    by bytes  (per connection) maps an encoded header block to its parsed head.
+               A block is cached only if decoding it did not modify the dynamic table, and the cache is cleared whenever
+               a later block does. This ensures that identical bytes decode to identical fields.
+    by fields  (per process) maps the header fields, excluding the timeout, to the parsed head.
+               Clients that set deadlines modify the dynamic table on every call, so they benefit only from the
+               per-process cache.
 """
 
 from __future__ import annotations
@@ -35,15 +36,15 @@ Route = tuple[Head | RefusedRequest, float | None]
 
 _ROUTES_MAX: Final = 256
 _HEADS_MAX: Final = 2048
-#: Header lists above this size are not cached.
+#: Header lists larger than this are not cached.
 _KEPT_BYTES_MAX: Final = 1024
-#: The size limit of the headers that one call retains.
+#: Maximum size of the headers retained for a call.
 _CALL_BYTES_MAX: Final = 16 * 1024
 _TIMEOUT: Final = b"grpc-timeout"
 
 
 class HeadReader:
-    """Caches heads by their header fields. All connections share one instance."""
+    """Parses header fields into `Head` objects and caches the results. All connections share one instance."""
 
     __slots__ = ("_heads", "_list_bytes_max", "_methods")
 
@@ -84,13 +85,15 @@ class HeadReader:
         return head
 
     def _read_long(self, fields: tuple[Field, ...]) -> Head | RefusedRequest:
-        """Parse a long header list. Headers added by proxies are dropped, so that the stream does not retain them."""
+        """Parse a large header list, dropping headers added by proxies so that the stream does not retain them."""
         if not has_valid_fields(fields):
             return MALFORMED
         needed = needed_fields(fields)
         size = header_list_bytes(needed)
         if size > _CALL_BYTES_MAX:
-            return _too_large("header list without foreign metadata", size, _CALL_BYTES_MAX)
+            return _too_large(
+                "header list (excluding unrecognized metadata)", size, _CALL_BYTES_MAX
+            )
         return read_head(needed, self._methods)
 
 
@@ -115,14 +118,14 @@ class RouteReader:
         """Decode and parse a request's header block.
 
         Raises:
-            ConnectionFault: COMPRESSION_ERROR.
+            ConnectionFault: the header block cannot be decoded (COMPRESSION_ERROR).
         """
         return self._routes.get(block) or self._decode(block)
 
     def _decode(self, block: bytes) -> Route:
         route = self._heads.read(self._decode_fields(block))
         if self._common_name and isinstance(route[0], Head):
-            # Copy the cached head before adding the common name, because other clients may share it.
+            # Copy the cached `Head` before adding the common name, because it may be shared with other clients.
             route = replace(route[0], common_name=self._common_name), route[1]
         if not self._decoder.has_changed and len(block) <= _KEPT_BYTES_MAX:
             if len(self._routes) >= _ROUTES_MAX:
@@ -134,7 +137,7 @@ class RouteReader:
         """Return the fields of a header block that does not start a request.
 
         Raises:
-            ConnectionFault: COMPRESSION_ERROR.
+            ConnectionFault: the header block cannot be decoded (COMPRESSION_ERROR).
         """
         return self._decode_fields(block)
 

@@ -1,8 +1,8 @@
-"""Sends responses and stream messages, and schedules streams under flow control.
+"""Sends responses and stream messages, and schedules streams subject to flow control.
 
-The fast path sends headers, message and trailers together if they fit at once. Other output is queued on its
-stream. `pump` serves the ready streams round-robin, one frame of at most 16 KiB each, so a long list delays a small
-event by no more than one frame.
+The fast path sends the headers, message and trailers together if they can all be sent immediately. All other output is
+queued per stream. `pump` serves the ready streams round-robin, sending one frame of at most 16 KiB from each, so a
+large list response delays a small event by no more than one frame.
 """
 
 from __future__ import annotations
@@ -31,15 +31,16 @@ from zetcd.gateway.transport.grpc.events import Closed, Ending, Writable
 from zetcd.gateway.transport.grpc.intake import count_waiting, end_grant
 from zetcd.gateway.transport.grpc.stream import FOREIGN, Stream
 
-#: How many server-reset streams are remembered, so that their late frames can be ignored.
+#: Maximum number of reset streams to remember. Frames that arrive after the server has reset one of these streams are
+#: ignored.
 _RESET_IDS_MAX: Final = 1024
 #: The largest message that gRPC clients accept (etcd: math.MaxInt32).
 MESSAGE_BYTES_MAX: Final = 2**31 - 1
 
-#: A DATA frame below this size adds to `Connection.useful_count` only if it empties the queue.
+#: A DATA frame smaller than this increments `Connection.useful_count` only if it empties the queue.
 _USEFUL_BYTES_MIN: Final = 1024
 
-#: The layout of a response's start: the HEADERS frame, a DATA frame header, and the gRPC message prefix.
+#: The binary layout at the start of a response: the HEADERS frame, a DATA frame header and the gRPC message prefix.
 _ANSWER: Final = struct.Struct(f">IBI{len(ANSWER_HEADERS)}sIBIBI")
 _HEADERS_FIRST: Final = len(ANSWER_HEADERS) << 8 | HEADERS
 _OK_END: Final = struct.Struct(f">IBI{len(OK_TRAILERS)}s")
@@ -50,19 +51,22 @@ _OK_END_FLAGS: Final = END_HEADERS | END_STREAM
 class Sent(IntEnum):
     """The result of sending a message on a stream."""
 
-    #: The message was sent, or waits in the stream's queue.
+    #: The message has been sent or queued.
     TAKEN = 0
     #: The stream's queue is full, so the message was not accepted. Retry after the `Writable` event.
     FULL = 1
-    #: The call is over.
+    #: The call has already ended.
     GONE = 2
 
 
-# --- whole answers ------------------------------------------------------------------------------
+# --- complete responses -------------------------------------------------------------------------
 
 
 def answer(connection: Connection, stream: Stream, message: bytes) -> None:
-    """Send one message and the status OK. This is never refused, because the call was already admitted."""
+    """Send a single message followed by an OK status.
+
+    The response is never rejected, because the call has already been admitted.
+    """
     size = len(message) + PREFIX_BYTES
     if (
         stream.has_headers
@@ -98,11 +102,13 @@ def answer(connection: Connection, stream: Stream, message: bytes) -> None:
 
 
 def finish(connection: Connection, stream: Stream, status: GrpcStatus) -> None:
-    """End a call with ``status`` after its queued output."""
-    assert not stream.part_left or status.code is not Code.OK, "a message without its end"
+    """Finish a call with ``status`` once its queued output has been sent."""
+    assert not stream.part_left or status.code is not Code.OK, (
+        "a call must not finish successfully in the middle of a message"
+    )
     stream.head.method.metrics.end(status.code, stream.began_at)
     if not stream.has_headers:
-        # gRPC sends headers and trailers in one block for a call without a response message.
+        # If a call has no response message, gRPC sends the headers and trailers in a single block.
         stream.trailers = ANSWER_HEADERS + trailers_of(status)
     else:
         stream.trailers = trailers_of(status)
@@ -112,7 +118,7 @@ def finish(connection: Connection, stream: Stream, status: GrpcStatus) -> None:
 
 
 def answer_foreign(connection: Connection, stream: Stream) -> None:
-    """Answer a non-gRPC request that has been fully received."""
+    """Respond to a non-gRPC request once it has been fully received."""
     assert stream.foreign_body is not None
     block, body = stream.foreign_body
     connection.put(pack_frame(HEADERS, END_HEADERS, stream.id, block))
@@ -130,7 +136,7 @@ def begin_response(connection: Connection, stream: Stream, block: bytes) -> None
 
 
 def send_bytes(connection: Connection, stream: Stream, data: bytes) -> Sent:
-    """Send a chunk of a plain HTTP response, if there is room."""
+    """Send a chunk of a plain HTTP response, unless the queue is full."""
     if not has_room(connection, stream):
         stream.wants_room = True
         return Sent.FULL
@@ -139,7 +145,7 @@ def send_bytes(connection: Connection, stream: Stream, data: bytes) -> Sent:
 
 
 def end_response(connection: Connection, stream: Stream) -> None:
-    """End a plain HTTP response after its queued output."""
+    """Finish a plain HTTP response once its queued output has been sent."""
     stream.has_trailers = True
     if not stream.queued_bytes:
         _send_end(connection, stream)
@@ -159,12 +165,12 @@ def _send_end(connection: Connection, stream: Stream) -> None:
     forget(connection, stream)
 
 
-# --- messages of streams --------------------------------------------------------------------------
+# --- streaming responses --------------------------------------------------------------------------
 
 
 def send(connection: Connection, stream: Stream, message: bytes) -> Sent:
-    """Send one message of a streaming response, if there is room."""
-    assert not stream.has_trailers, "a message after the end of the call"
+    """Send one message of a streaming response, unless the queue is full."""
+    assert not stream.has_trailers, "cannot send a message after the call has ended"
     if not has_room(connection, stream):
         stream.wants_room = True
         return Sent.FULL
@@ -173,9 +179,9 @@ def send(connection: Connection, stream: Stream, message: bytes) -> Sent:
 
 
 def begin_message(connection: Connection, stream: Stream, length: int) -> Sent:
-    """Begin a message whose bytes are then supplied through `send_part`."""
-    assert not stream.has_trailers, "a message after the end of the call"
-    assert not stream.part_left, "a message within a message"
+    """Start a message whose contents will be supplied through `send_part`."""
+    assert not stream.has_trailers, "cannot start a message after the call has ended"
+    assert not stream.part_left, "the previous message is incomplete"
     assert 0 <= length <= MESSAGE_BYTES_MAX
     if not has_room(connection, stream):
         stream.wants_room = True
@@ -188,8 +194,8 @@ def begin_message(connection: Connection, stream: Stream, length: int) -> Sent:
 
 
 def send_part(connection: Connection, stream: Stream, part: bytes) -> Sent:
-    """Send the next bytes of the message that was begun, if there is room."""
-    assert len(part) <= stream.part_left, "more bytes than announced"
+    """Send the next part of the message started by `begin_message`, unless the queue is full."""
+    assert len(part) <= stream.part_left, "the message exceeds its declared length"
     if not has_room(connection, stream):
         stream.wants_room = True
         return Sent.FULL
@@ -220,7 +226,7 @@ def send_headers(connection: Connection, stream: Stream) -> None:
 
 def _queue_message(connection: Connection, stream: Stream, message: bytes) -> None:
     assert len(message) <= MESSAGE_BYTES_MAX
-    assert not stream.part_left, "a message within a message"
+    assert not stream.part_left, "the previous message is incomplete"
     send_headers(connection, stream)
     stream.head.method.metrics.messages_sent += 1
     prefix = PREFIX.pack(0, len(message))
@@ -234,7 +240,7 @@ def _queue_message(connection: Connection, stream: Stream, message: bytes) -> No
         and not connection.ready
         and connection.output_bytes <= connection.options.turn_bytes_max
     ):
-        # This is the fast path: nothing is queued, and everything fits.
+        # Fast path: nothing is queued, and the whole message can be sent immediately.
         connection.useful_count += 1
         connection.has_answered = True
         stream.send_window -= size
@@ -263,7 +269,7 @@ def _count_queued(connection: Connection, stream: Stream, change: int) -> None:
     connection.shared.queued_bytes += change
 
 
-# --- whose turn it is -----------------------------------------------------------------------------
+# --- stream scheduling ----------------------------------------------------------------------------
 
 
 def schedule(connection: Connection, stream: Stream) -> None:
@@ -274,7 +280,7 @@ def schedule(connection: Connection, stream: Stream) -> None:
 
 
 def pump(connection: Connection) -> None:
-    """Turn queued bytes into frames, round-robin among the streams, until the windows or the turn's budget run out."""
+    """Send queued data round-robin across streams, until the windows or the per-iteration budget are exhausted."""
     ready = connection.ready
     turn_bytes_max = connection.options.turn_bytes_max
     while (
@@ -296,14 +302,14 @@ def pump(connection: Connection) -> None:
 
 
 def has_half_room(stream: Stream, connection: Connection) -> bool:
-    """Whether the queue has drained enough to notify the application."""
+    """Return whether the queue has drained enough to notify the application."""
     return stream.queued_bytes <= connection.options.stream_queue_bytes_max // 2 and has_room(
         connection, stream
     )
 
 
 def has_more(connection: Connection) -> bool:
-    """Whether `pump` could continue at once."""
+    """Return whether `pump` could send more data immediately."""
     return bool(connection.ready) and connection.send_window > 0 and not connection.is_paused
 
 
@@ -331,7 +337,7 @@ def _send_frame(connection: Connection, stream: Stream) -> None:
 
 
 def _take_queued(stream: Stream, size: int) -> bytes:
-    """Remove and return ``size`` bytes from the queue, which must hold at least that many."""
+    """Remove and return ``size`` bytes from the queue. The queue must contain at least that many bytes."""
     queue = stream.queue
     assert queue is not None
     start = stream.sent_of_first
@@ -354,14 +360,14 @@ def _take_queued(stream: Stream, size: int) -> bytes:
 
 
 def release_acks(connection: Connection) -> None:
-    """Add the delayed PING acknowledgements to the output."""
+    """Add the delayed PING acknowledgments to the output."""
     for ack in connection.acks:
         connection.put(ack)
     connection.acks.clear()
     del connection.shared.holding[connection.number]
 
 
-# --- ends -----------------------------------------------------------------------------------------
+# --- closing streams and connections --------------------------------------------------------------
 
 
 def forget(connection: Connection, stream: Stream) -> None:
@@ -395,7 +401,7 @@ def drop_queue(connection: Connection, stream: Stream) -> None:
 
 
 def count_assembling(connection: Connection, change: int) -> None:
-    """Update the total size of partly received messages."""
+    """Update the total size of partially received messages."""
     connection.assembling_bytes += change
     connection.shared.assembling_bytes += change
 
@@ -414,9 +420,9 @@ def _remember_reset(connection: Connection, stream_id: int) -> None:
 
 
 def announce_end(connection: Connection, stream: Stream, ending: Ending, code: Code) -> None:
-    """Count the end of a call, and notify the application if it knows of the call."""
+    """Record the end of a call in the metrics, and notify the application if the call was delivered to it."""
     if stream.has_trailers or stream.head is FOREIGN:
-        # The application has finished the call, or never received it.
+        # The application has either finished the call already or never received it.
         return
     stream.head.method.metrics.end(code, stream.began_at)
     if stream.is_announced:
@@ -425,9 +431,9 @@ def announce_end(connection: Connection, stream: Stream, ending: Ending, code: C
 
 
 def refuse_call(connection: Connection, stream: Stream, status: GrpcStatus, ending: Ending) -> None:
-    """End a call from within the transport: drop its queue, and send the status."""
+    """Abort a call at the transport level by discarding its queued output and sending ``status``."""
     if stream.has_trailers:
-        # The application had already finished the call, but flow control kept its output from being sent.
+        # The application has already finished the call, but its output is still blocked by flow control.
         reset(connection, stream.id, ErrorCode.CANCEL)
         forget(connection, stream)
         return
@@ -440,7 +446,7 @@ def refuse_call(connection: Connection, stream: Stream, status: GrpcStatus, endi
 
 
 def close_connection(connection: Connection, code: ErrorCode, reason: str) -> None:
-    """Send GOAWAY and end all calls on the connection. Bytes already in `output` are still written."""
+    """Send GOAWAY and terminate all calls on the connection. Data already in `output` will still be written."""
     if connection.is_closed:
         return
     if code is ErrorCode.ENHANCE_YOUR_CALM:
@@ -448,13 +454,13 @@ def close_connection(connection: Connection, code: ErrorCode, reason: str) -> No
     if connection.acks:
         release_acks(connection)
     if connection.is_http2:
-        # This is the connection's last frame.
+        # No further frames are sent on this connection.
         connection.put(pack_goaway(connection.last_stream_id, code, reason))
     end_connection(connection, reason)
 
 
 def end_connection(connection: Connection, reason: str) -> None:
-    """End every call of a connection that is closed or lost."""
+    """Terminate all calls on a connection that has been closed or lost."""
     if connection.is_closed:
         return
     connection.is_closed = True

@@ -7,16 +7,16 @@ from typing import Final
 
 from zetcd.gateway.transport.grpc.head import Head, Method
 
-#: The head of a request that is not a gRPC call.
+#: A placeholder `Head` for requests that are not gRPC calls.
 FOREIGN: Final = Head(Method(""), (), "")
 
 
 class Stream:
-    """One stream of a connection, from its HEADERS until both sides are done.
+    """An HTTP/2 stream, tracked from its first HEADERS frame until both sides have closed it.
 
     Invariants:
-        - `queued_bytes` is the sum of `queue`, less `sent_of_first`.
-        - `is_scheduled` exactly while the stream is in its connection's `ready`.
+        - `queued_bytes` equals the total size of the chunks in `queue`, minus `sent_of_first`.
+        - `is_scheduled` is true if and only if the stream is in its connection's `ready` queue.
         - `trailers` is set at most once, and nothing is queued after it.
     """
 
@@ -53,49 +53,51 @@ class Stream:
     def __init__(
         self, stream_id: int, token: int, head: Head, *, send_window: int, receive_window: int
     ) -> None:
-        """Start in the open state, with only the client's headers received and nothing sent."""
+        """Create an open stream that has received the client's headers and has not sent anything yet."""
         self.id = stream_id
         self.token = token
         self.head = head
-        #: The start time that the method's metrics returned for this call.
+        #: The start time of the call, as returned by the method's metrics.
         self.began_at = 0.0
-        #: Bytes of DATA that the client allows us to send. This can be negative after it shrinks its windows.
+        #: The number of DATA bytes that the server may still send. This can become negative if the client reduces its
+        #: window size.
         self.send_window = send_window
-        #: Bytes of DATA the client may still send.
+        #: The number of DATA bytes that the client may still send.
         self.receive_window = receive_window
         #: Whether the client has closed its side of the stream.
         self.is_remote_closed = False
-        #: Whether the stream is in its connection's table.
+        #: Whether the stream is still registered with its connection.
         self.is_open = True
-        #: Whether the application has been told of the stream.
+        #: Whether the application has been notified of the stream.
         self.is_announced = False
-        #: Whether the application has paused this stream's messages.
+        #: Whether the application has paused message delivery on this stream.
         self.is_held = False
         #: Whether the response headers have been sent.
         self.has_headers = False
-        #: Received bytes of one or more messages, of which the last is incomplete.
+        #: The reassembly buffer for received messages. The last message in the buffer is incomplete.
         self.assembly: bytearray | None = None
         self.message_count = 0
-        #: The call's only message, which is kept until the client ends the request.
+        #: The call's single request message, buffered until the client ends the request.
         self.only_message: bytes | None = None
-        #: Bytes of DATA still expected according to content-length, or None without that header.
+        #: The number of DATA bytes still expected according to the content-length header, or None if the header is
+        #: absent.
         self.content_left: int | None = head.content_length
-        #: Message bytes to be sent as DATA.
+        #: Message data waiting to be sent in DATA frames.
         self.queue: deque[bytes] | None = None
         self.queued_bytes = 0
-        #: The total number of queued bytes that have been sent.
+        #: The total number of bytes sent from the queue so far.
         self.sent_bytes = 0
         #: The number of bytes already sent from the first chunk in `queue`.
         self.sent_of_first = 0
-        #: The bytes of the current message that `send_part` has yet to supply.
+        #: The number of bytes of the current message that have yet to be passed to `send_part`.
         self.part_left = 0
-        #: The header block that ends the stream after its queued output, or empty if a DATA frame ends it.
+        #: The trailers to send after the queued output. Empty if the stream ends with a DATA frame instead.
         self.trailers = b""
         self.has_trailers = False
         self.is_scheduled = False
-        #: Whether the application got FULL and is waiting for `Writable`.
+        #: Whether the application received FULL and is waiting for a `Writable` event.
         self.wants_room = False
         self.deadline: float | None = None
         self.deadline_slot = 0
-        #: Header block and body with which a non-gRPC request will be answered.
+        #: The header block and body to send in response to a non-gRPC request.
         self.foreign_body: tuple[bytes, bytes] | None = None

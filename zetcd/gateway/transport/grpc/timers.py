@@ -1,7 +1,8 @@
-"""A timer wheel for many deadlines that rarely expire. Each deadline costs two dictionary entries.
+"""A timer wheel for large numbers of deadlines that rarely expire. Each deadline uses two dictionary entries.
 
-Deadlines are rounded up to slots of 50 ms, or to coarser slots if they are over a minute or an hour away. A client
-enforces its own deadline exactly, so the server's timer only has to free abandoned calls.
+Deadlines are rounded up to 50 ms slots, with progressively coarser slots for deadlines that are more than a minute or
+an hour away. This is precise enough, because clients enforce their own deadlines and the server only has to clean up
+abandoned calls.
 """
 
 from __future__ import annotations
@@ -14,7 +15,7 @@ T = TypeVar("T")
 _SLOTS_PER_SECOND: Final = 20
 _MINUTE: Final = 60 * _SLOTS_PER_SECOND
 _HOUR: Final = 60 * _MINUTE
-#: Deadlines beyond this horizon are practically infinite.
+#: Deadlines further in the future than this are effectively infinite.
 _HORIZON: Final = 30 * 24 * _HOUR
 
 
@@ -22,8 +23,8 @@ class TimerWheel(Generic[T]):
     """Groups items by the time slot in which they are due.
 
     Invariants:
-        - `_heap` holds the number of every slot in `_slots` exactly once.
-        - An item is found under the slot that `add` returned until it is removed or taken.
+        - `_heap` contains each slot number in `_slots` exactly once.
+        - An item remains in the slot returned by `add` until it is removed or its timer fires.
     """
 
     def __init__(self) -> None:
@@ -31,7 +32,7 @@ class TimerWheel(Generic[T]):
         self._heap: list[int] = []
 
     def add(self, key: int, item: T, at: float, now: float) -> int:
-        """Schedule ``item`` for the time ``at``, and return its slot, which `remove` needs."""
+        """Schedule ``item`` for time ``at``, and return the slot number to pass to `remove`."""
         slot = int(at * _SLOTS_PER_SECOND) + 1
         distance = slot - int(now * _SLOTS_PER_SECOND)
         if distance > _MINUTE:
@@ -60,7 +61,7 @@ class TimerWheel(Generic[T]):
         return due
 
     def next_due(self) -> float | None:
-        """Return when the next item may be due, or None if there is none."""
+        """Return the earliest time at which an item may be due, or None if nothing is scheduled."""
         while self._heap and not self._slots[self._heap[0]]:
             del self._slots[heapq.heappop(self._heap)]
         return self._heap[0] / _SLOTS_PER_SECOND if self._heap else None

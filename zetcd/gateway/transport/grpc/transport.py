@@ -1,7 +1,7 @@
-"""Manages the gRPC connections of a process, turning bytes into calls and responses into bytes.
+"""Manages a process's gRPC connections, decoding incoming calls and encoding outgoing responses.
 
-This module does no I/O; sockets and clocks belong to the driver. The order of one turn is
-`receive` (any number of times) → `take_events` → the application's answers → `take_output`.
+This module performs no I/O; the driver owns the sockets and the clock. In each event loop iteration, the driver calls
+`receive` any number of times, calls `take_events`, lets the application respond, and finally calls `take_output`.
 """
 
 from __future__ import annotations
@@ -69,38 +69,39 @@ _DEADLINE_EXCEEDED = GrpcStatus(Code.DEADLINE_EXCEEDED, "context deadline exceed
 
 
 class Output(NamedTuple):
-    """The output of one connection in one turn."""
+    """The data to write to a connection in the current event loop iteration."""
 
     number: int
     data: bytes
-    #: Whether to close the socket after this output. The transport has already forgotten the connection.
+    #: Whether to close the socket after writing this data. If so, the transport has already removed the connection.
     is_last: bool
 
 
 class Transport:
-    """Manages a process's connections and their calls. The package docstring explains how to use it.
+    """Manages a process's connections and their calls. See the package docstring for usage.
 
     Invariants:
-        - A connection number, and so a token, is never used twice.
-        - After `lost` or a final `Output`, the connection's number is forgotten.
+        - Connection numbers are never reused, so call tokens are never reused either.
+        - A connection number is no longer valid after `lost` is called or the final `Output` is returned.
     """
 
     def __init__(self, methods: Iterable[Method], options: TransportOptions | None = None) -> None:
-        """Serve ``methods``; everything else is answered UNIMPLEMENTED."""
+        """Create a transport that serves ``methods``. Calls to any other method fail with UNIMPLEMENTED."""
         self.options = options or TransportOptions()
         self.methods = tuple(methods)
         paths = {method.path.encode(): method for method in self.methods}
-        assert len(paths) == len(self.methods), "two methods of one path"
+        assert len(paths) == len(self.methods), "method paths must be unique"
         self._shared = Shared(self.options, paths)
         self._connections = self._shared.connections
-        #: How often each limit has ended a call or a connection.
+        #: The number of calls or connections terminated by each limit.
         self.refusals = self._shared.refusals
         self._now = 0.0
         self._last_number = 0
         self._is_draining = False
-        #: The delay in seconds before a new connection gets SETTINGS. gRPC balancers use other servers meanwhile.
+        #: How many seconds to wait before sending SETTINGS on a new connection. During the delay, gRPC load balancers
+        #: use other servers.
         self.handshake_delay = 0.0
-        #: Bytes of all connections, for ``etcd_network_client_grpc_*_bytes_total``.
+        #: Byte counts across all connections, exported as ``etcd_network_client_grpc_*_bytes_total``.
         self.received_bytes = 0
         self.sent_bytes = 0
 
@@ -108,13 +109,13 @@ class Transport:
 
     @property
     def handshake_timeout(self) -> float:
-        """The timeout in seconds for the first SETTINGS frame, and separately for the TLS handshake."""
+        """The timeout in seconds that applies separately to the TLS handshake and to the first SETTINGS frame."""
         return self.options.handshake_timeout
 
     def connect(self, now: float, common_name: str = "") -> int | None:
         """Register a new connection. Return its number, or None if there are too many connections.
 
-        ``common_name`` comes from the client's certificate, if that identifies a user.
+        ``common_name`` is the common name in the client's certificate, if the certificate identifies a user.
         """
         if self._is_draining:
             return None
@@ -131,11 +132,11 @@ class Transport:
         return connection.number
 
     def receive(self, number: int, data: bytes, now: float) -> bytes | None:
-        """Consume a connection's bytes, which may be split at any point.
+        """Process data received on a connection. The data may be split at any byte boundary.
 
         Returns:
-            None for HTTP/2. Otherwise all bytes received so far, and the connection is forgotten so that it can be
-            handed to another protocol.
+            None if the client is using HTTP/2. Otherwise, all data received so far; the transport then removes the
+            connection so that another protocol can take it over.
         """
         connection = self._connections.get(number)
         if connection is None or connection.is_closed:
@@ -164,14 +165,14 @@ class Transport:
         return number in self._connections
 
     def lost(self, number: int) -> None:
-        """Forget a connection whose socket has closed, and end its calls."""
+        """Remove a connection whose socket has closed, and terminate its calls."""
         connection = self._connections.pop(number, None)
         if connection is not None:
             end_connection(connection, "connection lost")
             self._shared.dirty.pop(number, None)
 
     def pause(self, number: int, now: float) -> None:
-        """Note that the socket is full, so that DATA stays queued on its streams."""
+        """Pause output because the socket's write buffer is full. DATA remains queued on the streams."""
         connection = self._connections.get(number)
         if connection is not None and not connection.is_paused:
             connection.is_paused = True
@@ -179,7 +180,7 @@ class Transport:
             set_timer(connection, now + self.options.write_stall_timeout, now)
 
     def resume(self, number: int) -> None:
-        """Note that the socket has room again."""
+        """Resume output after the socket's write buffer has drained."""
         connection = self._connections.get(number)
         if connection is not None:
             connection.is_paused = False
@@ -193,7 +194,7 @@ class Transport:
             self._touch(connection)
 
     def send_away(self, token: int, now: float, grace_seconds: float) -> None:
-        """Send GOAWAY to the client of one call. Its calls are aborted after the grace period."""
+        """Send GOAWAY on a call's connection, and abort any of its calls that outlast the grace period."""
         connection = self._connections.get(token >> STREAM_ID_BITS)
         if connection is not None:
             start_farewell(connection, now, now + grace_seconds)
@@ -201,7 +202,11 @@ class Transport:
 
     @property
     def is_drained(self) -> bool:
-        """Whether draining is complete: no call can start, all requests were taken, and no response is partly sent."""
+        """Whether draining is complete.
+
+        This means that no new call can start, all requests have been delivered to the application, and no response is
+        only partially sent.
+        """
         if self.has_events:
             return False
         for connection in self._connections.values():
@@ -213,19 +218,19 @@ class Transport:
         return True
 
     def disconnect(self, number: int, reason: str) -> None:
-        """Close one connection with a GOAWAY that says why."""
+        """Close a connection, sending ``reason`` in the GOAWAY frame."""
         connection = self._connections.get(number)
         if connection is not None:
             close_connection(connection, ErrorCode.NO_ERROR, reason)
 
-    # --- to the application -----------------------------------------------------------------------
+    # --- events for the application ---------------------------------------------------------------
 
     def take_events(self) -> list[Event]:
-        """Return the new events. The events of each call are in order."""
+        """Return the pending events. Events that belong to the same call are returned in order."""
         shared = self._shared
         events, shared.events = shared.events, []
         if shared.cancelled:
-            # Drop the events of calls that both started and were cancelled in this turn.
+            # Drop the events for calls that were started and canceled within the same event loop iteration.
             cancelled, shared.cancelled = shared.cancelled, {}
             unseen = {
                 event.token
@@ -238,10 +243,10 @@ class Transport:
 
     @property
     def has_events(self) -> bool:
-        """Whether `take_events` would return something."""
+        """Whether there are pending events for `take_events` to return."""
         return bool(self._shared.events)
 
-    # --- from the application ---------------------------------------------------------------------
+    # --- responses from the application -----------------------------------------------------------
 
     def answer(self, token: int, message: bytes) -> None:
         """Send a single response message and status OK. This does nothing if the call has ended."""
@@ -255,14 +260,14 @@ class Transport:
         self._shared.dirty[connection.number] = connection
 
     def finish(self, token: int, status: GrpcStatus = OK) -> None:
-        """End a call after its queued output. This does nothing if the call has already ended."""
+        """Finish a call once its queued output has been sent. This does nothing if the call has already ended."""
         found = self._find(token)
         if found is not None:
             finish(*found, status)
             self._touch(found[0])
 
     def refuse_unread(self, token: int) -> None:
-        """After `send_away`, end a call that has had no effect, so that gRPC retries it."""
+        """Reject a call that has had no effect, so that the gRPC client retries it. Call `send_away` first."""
         found = self._find(token)
         if found is not None and not found[1].has_headers:
             leave_unread(found[0], found[1])
@@ -274,19 +279,19 @@ class Transport:
         return Sent.GONE if found is None else self._after(found[0], send(*found, message))
 
     def begin_message(self, token: int, length: int) -> Sent:
-        """Begin a message of ``length`` bytes. `send_part` supplies them, so the message may be very large."""
+        """Start a message of ``length`` bytes. It is sent incrementally with `send_part`, so it can be very large."""
         found = self._find(token)
         if found is None:
             return Sent.GONE
         return self._after(found[0], begin_message(*found, length))
 
     def send_part(self, token: int, part: bytes) -> Sent:
-        """Send the next bytes of the current message."""
+        """Send the next part of the current message."""
         found = self._find(token)
         return Sent.GONE if found is None else self._after(found[0], send_part(*found, part))
 
     def send_headers(self, token: int) -> None:
-        """Send the response headers before any message, to tell the client that its call was accepted."""
+        """Send the response headers ahead of the first message, so the client knows that its call was accepted."""
         found = self._find(token)
         if found is not None:
             send_headers(*found)
@@ -299,7 +304,7 @@ class Transport:
             found[1].is_held = True
 
     def release(self, token: int) -> None:
-        """Undo `hold`."""
+        """Resume replenishing the window of a stream that was paused by `hold`."""
         found = self._find(token)
         if found is not None:
             found[1].is_held = False
@@ -308,7 +313,7 @@ class Transport:
                 self._touch(found[0])
 
     def hold_call(self, token: int, size: int) -> bool:
-        """Count a queued call's ``size`` bytes towards the memory limit. Return False if the limit is exceeded."""
+        """Count a queued call's ``size`` bytes against the memory limit. Return False if the limit is exceeded."""
         connection = self._connections.get(token >> STREAM_ID_BITS)
         if connection is None or connection.is_closed:
             return True
@@ -318,7 +323,7 @@ class Transport:
         return True
 
     def release_call(self, token: int, size: int) -> None:
-        """Undo `hold_call`, even if the call has ended."""
+        """Release the memory reserved by `hold_call`, even if the call has already ended."""
         connection = self._connections.get(token >> STREAM_ID_BITS)
         if connection is not None and not connection.is_closed:
             count_waiting(connection, -size)
@@ -326,7 +331,7 @@ class Transport:
             self._touch(connection)
 
     def keep_windows_open(self, *, is_wanted: bool) -> None:
-        """Set whether clients may continue to send while many of their calls wait; see `intake`."""
+        """Set whether clients may keep sending while many of their calls are queued; see `intake`."""
         was_wanted, self._shared.keeps_windows_open = self._shared.keeps_windows_open, is_wanted
         if is_wanted and not was_wanted:
             for connection in self._connections.values():
@@ -335,7 +340,7 @@ class Transport:
                     self._touch(connection)
 
     def calls_beside(self, token: int) -> int:
-        """Return how many calls are open on the connection of a call."""
+        """Return the number of open calls on the same connection as the given call."""
         connection = self._connections.get(token >> STREAM_ID_BITS)
         return 0 if connection is None else len(connection.streams)
 
@@ -344,19 +349,19 @@ class Transport:
         found = self._find(token)
         return 0 if found is None else found[1].queued_bytes
 
-    # --- plain requests ---------------------------------------------------------------------------
+    # --- plain HTTP requests ----------------------------------------------------------------------
 
     def serve_requests(self) -> None:
-        """Deliver plain HTTP requests as calls of `REQUEST`, instead of refusing them."""
+        """Deliver plain HTTP requests as calls to the `REQUEST` method instead of rejecting them."""
         self._shared.serves_requests = True
 
     def has_new_requests(self) -> bool:
-        """Whether plain HTTP requests have arrived since the last check."""
+        """Return whether any plain HTTP requests have arrived since the last check."""
         count, self._shared.request_count = self._shared.request_count, 0
         return count > 0
 
     def respond(self, token: int, status: int, headers: Iterable[tuple[bytes, bytes]]) -> None:
-        """Begin a plain HTTP response. Header names must be in lower case."""
+        """Start a plain HTTP response. Header names must be lowercase."""
         found = self._find(token)
         if found is not None:
             block = pack_status(status) + b"".join(pack_field(*field) for field in headers)
@@ -369,44 +374,44 @@ class Transport:
         return Sent.GONE if found is None else self._after(found[0], send_bytes(*found, data))
 
     def end_response(self, token: int) -> None:
-        """End a plain HTTP response after its queued output."""
+        """Finish a plain HTTP response once its queued output has been sent."""
         found = self._find(token)
         if found is not None:
             end_response(*found)
             self._touch(found[0])
 
     def abort(self, token: int) -> None:
-        """Abort a plain HTTP response, so that the client sees that it is incomplete."""
+        """Abort a plain HTTP response so that the client can tell that it is incomplete."""
         found = self._find(token)
         if found is not None:
             reset(found[0], found[1].id, ErrorCode.INTERNAL_ERROR)
             forget(*found)
             self._touch(found[0])
 
-    # --- what waits for clients -------------------------------------------------------------------
+    # --- output backpressure ----------------------------------------------------------------------
 
     def takes_answer(self, token: int, now: float, *, is_small: bool = False) -> bool:
-        """Return whether the client has room for a response of any size. If not, the caller retries shortly."""
+        """Return whether a response of any size can be queued for the client. If not, the caller should retry soon."""
         if self._shared.queued_bytes < self.options.connection_queue_bytes_max:
-            # Usually nothing is queued.
+            # In the common case, nothing is queued.
             return True
         connection = self._connections.get(token >> STREAM_ID_BITS)
         return connection is None or takes_answer(connection, now, is_small=is_small)
 
     def taken_bytes(self, token: int) -> int:
-        """Return a counter that grows while a call's client reads its queued output."""
+        """Return a byte counter that increases as the call's client reads its queued output."""
         connection = self._connections.get(token >> STREAM_ID_BITS)
         return 0 if connection is None else connection.reading.taken_bytes
 
-    # --- to the sockets ---------------------------------------------------------------------------
+    # --- socket output ----------------------------------------------------------------------------
 
     @property
     def has_output(self) -> bool:
-        """Whether `take_output` may return something."""
+        """Whether there may be pending output for `take_output` to return."""
         return bool(self._shared.dirty)
 
     def take_output(self) -> list[Output]:
-        """Return one chunk of output for each connection. A long queue is spread over several turns."""
+        """Return one chunk of output per connection. Large queues are sent over several event loop iterations."""
         shared = self._shared
         self._shed()
         if shared.wanting:
@@ -437,10 +442,10 @@ class Transport:
                 shared.dirty[number] = connection
         return outputs
 
-    # --- time -------------------------------------------------------------------------------------
+    # --- timers -----------------------------------------------------------------------------------
 
     def next_timer(self) -> float | None:
-        """Return when `handle_timer` is next due, or None if no timer is set."""
+        """Return the time at which `handle_timer` should next be called, or None if no timer is set."""
         shared = self._shared
         times = (
             shared.deadlines.next_due(),
@@ -480,15 +485,15 @@ class Transport:
 
     @property
     def queued_bytes_total(self) -> int:
-        """The total size of the queued output of all calls."""
+        """Total number of output bytes queued across all calls."""
         return self._shared.queued_bytes
 
     @property
     def assembling_bytes_total(self) -> int:
-        """The total size of the partly received messages of all calls."""
+        """Total size of partially received messages across all calls."""
         return self._shared.assembling_bytes
 
-    # --- inside -----------------------------------------------------------------------------------
+    # --- internal helpers -------------------------------------------------------------------------
 
     def _find(self, token: int) -> tuple[Connection, Stream] | None:
         """Return a call's connection and stream, or None if the call can no longer send."""
@@ -506,14 +511,14 @@ class Transport:
         return sent
 
     def _check_control_backlog(self, connection: Connection) -> None:
-        """Disconnect a peer that keeps sending requests but reads nothing."""
+        """Disconnect a peer that keeps sending requests without reading the responses."""
         if connection.output_bytes > self.options.control_bytes_max and not connection.is_closed:
             self.refusals["flood"] += 1
-            end_connection(connection, "the peer does not read")
+            end_connection(connection, "the peer is not reading")
 
     def _shed(self) -> None:
-        """Close the connection with the most queued bytes, until the total is within the limit."""
+        """Close the connections with the most queued output until the total is within the limit."""
         limit = self.options.process_queue_bytes_max * 5 // 4
         while self._shared.queued_bytes > limit:
             largest = max(self._connections.values(), key=lambda each: each.queued_bytes)
-            close_connection(largest, ErrorCode.ENHANCE_YOUR_CALM, "too much waits to be read")
+            close_connection(largest, ErrorCode.ENHANCE_YOUR_CALM, "too much unread response data")

@@ -1,17 +1,19 @@
-r"""HTTP/1.1 for a server, without I/O: bytes and time in, requests and calls out, and back.
+r"""A sans-I/O HTTP/1.1 server that decodes requests and calls, and encodes their responses.
+
+The caller supplies the received data and the current time.
 
 How it works
-    h11 parses a request, and this package routes it. The driver works in turns, like the gRPC driver
-    (`zetcd.gateway.transport.grpc`). Calls to the JSON gateway produce the same events as gRPC calls, and are answered
-    with the same methods. JSON is translated only on the way in and out:
+    h11 parses each request, and this package routes it. The driver processes one batch of events per event loop
+    iteration, like the gRPC driver (`zetcd.gateway.transport.grpc`). JSON gateway calls produce the same events as gRPC
+    calls, and the application responds to both through the same methods. JSON is converted only on input and output:
 
         bytes ─► h11 ─► exchange ─► screened ─┬─► JSON ─► protobuf ─► Call, Opened, StreamMessage …
-                                               └─► HttpRequest          for /health and its like
+                                               └─► HttpRequest          for endpoints such as /health
         bytes ◄─ h11 ◄─ JSON ◄─ protobuf ◄────┬── answer, send, finish …
                                                └── respond
 
-    So a put over HTTP joins the same batch as one over gRPC, and each call is implemented only once.
-    `zetcd.gateway.etcd.endpoints` decides the answers to /health, /readyz, /livez and /metrics.
+    A put over HTTP therefore goes into the same batch as a put over gRPC, and each call has a single implementation.
+    `zetcd.gateway.etcd.endpoints` produces the responses for /health, /readyz, /livez and /metrics.
 
 Worked example
     >>> from zetcd.gateway.transport.http import HttpTransport, Surface
@@ -27,23 +29,24 @@ Worked example
     (b'HTTP/1.1 200 OK', b'fine', False)
 
 Streams
-    A client-streaming call is served while its body, a sequence of JSON objects, is still arriving. A server-streaming
-    call returns one ``{"result":{…}}`` line per message. If it fails after the first line, it ends with
-    ``{"error":{…}}``. A range response of any size is sent in chunks as it is read.
+    The body of a client-streaming call is a sequence of JSON objects, which are processed as they arrive. A
+    server-streaming call returns one ``{"result":{…}}`` line per message. If the call fails after the first line, the
+    response ends with ``{"error":{…}}``. Range responses can be arbitrarily large, and are sent in chunks as they are
+    read.
 
-    A server-streaming call also works over WebSocket, with one message per frame. After the upgrade `frames` takes the
-    place of h11, and everything else stays as it is.
+    Server-streaming calls also work over WebSocket, with one message per frame. After the upgrade, `frames` replaces
+    h11 and the rest of the pipeline is unchanged.
 
-What a client may cost
-    `options` has the size limits and timeouts for headers, for one body and all bodies, and for queued responses. A
-    client that does not read holds up nobody else; one that pipelines its requests gets a small buffer. A request
-    that is refused before its end is answered, and the connection then closed a moment later, because closing at once
-    could destroy the answer on its way.
+Resource limits
+    `options` defines the size limits and timeouts for headers, for request bodies (individually and in total) and for
+    queued responses. A client that stops reading does not block other clients, and pipelined requests are limited to a
+    small buffer. If a request is rejected before it has been fully received, the server responds and then waits briefly
+    before closing the connection, because closing immediately could cause the response to be lost.
 
 Limits
-    This package does not speak HTTP/2; `zetcd.gateway.transport.stream_requests` translates such requests.
-    WebSocket extensions and subprotocols are not supported, nor are compressed bodies in either direction.
-    Responses have no Date header.
+    This package does not implement HTTP/2; `zetcd.gateway.transport.stream_requests` translates HTTP/2 requests for it.
+    WebSocket extensions, WebSocket subprotocols and compressed request or response bodies are not supported. Responses
+    do not include a Date header.
 """
 
 from zetcd.gateway.transport.http.connection import HttpEvent

@@ -1,15 +1,15 @@
-"""Access control for HTTP/1.1: allowed hosts, allowed origins, and the role of certificates.
+"""Access control for HTTP/1.1: allowed hosts, allowed origins, and the handling of client certificates.
 
     Host     A malicious web page can point its own host name at this address, and then make
              same-origin requests (DNS rebinding). With TLS, the certificate prevents this.
              Without TLS, only the hosts in ``host-whitelist`` are served (CVE-2018-1099).
     Origin   Browsers send the origin of the requesting page. Only origins in ``cors`` may read responses.
-             A request can do harm even if its response is unread, so other origins are refused by the
-             JSON gateway (CVE-2018-1098). etcd leaves that to the browser.
-    Console  Only this member's own pages may use its files and zetcd's own calls, regardless of ``cors``.
+             A request can cause harm even if the page cannot read the response, so the JSON gateway rejects requests
+             from other origins (CVE-2018-1098). etcd leaves this to the browser.
+    Console  Only this member's pages may access console files and zetcd-specific calls, regardless of ``cors``.
 
-Here a caller is identified only by its token, and never by its certificate (CVE-2018-16886). A call sees only the
-request's headers, and nothing else about its connection.
+Over HTTP, a caller is identified only by its token, never by its certificate (CVE-2018-16886). A call has access to the
+request headers, but not to any other information about the connection.
 """
 
 from __future__ import annotations
@@ -27,7 +27,7 @@ Headers = tuple[tuple[str, str], ...]
 
 
 def host_of(request: Request) -> str:
-    """Return the host that a request names, without its port."""
+    """Return the host from a request's Host header, without the port."""
     host = request.header("host")
     if host.startswith("["):
         return host[1:].partition("]")[0]
@@ -35,21 +35,21 @@ def host_of(request: Request) -> str:
 
 
 def is_host_allowed(host: str, options: HttpOptions, *, is_secure: bool) -> bool:
-    """Whether a request that names ``host`` is served."""
+    """Return whether requests for ``host`` are allowed."""
     allowed = options.host_whitelist
     return is_secure or not allowed or _EVERYBODY in allowed or host in allowed
 
 
 def is_origin_allowed(origin: str, options: HttpOptions) -> bool:
-    """Whether a page from ``origin`` may make calls. A request that is not from a page has no origin."""
+    """Return whether a web page from ``origin`` may make calls. Requests not made by a web page have no origin."""
     return not origin or _EVERYBODY in options.cors or origin in options.cors
 
 
 def is_own_page(request: Request, options: HttpOptions, *, is_secure: bool) -> bool:
-    """Whether a request comes from a page that this member has served.
+    """Return whether a request comes from a web page that this member served.
 
-    Such a request's origin matches its Host header. Behind a proxy the two differ, so the browser's
-    ``Sec-Fetch-Site`` header is used instead.
+    The origin of a request from this member's own page normally matches its Host header. Behind a proxy the two differ,
+    so the browser's ``Sec-Fetch-Site`` header is used instead.
     """
     scheme = "https" if is_secure else "http"
     is_same = request.header("origin") == f"{scheme}://{request.header('host')}"
@@ -61,8 +61,8 @@ def is_own_page(request: Request, options: HttpOptions, *, is_secure: bool) -> b
 def is_own_host(host: str, options: HttpOptions, *, is_secure: bool) -> bool:
     """Return whether a host name is known to belong to this member.
 
-    Any name is trusted over TLS, because an attacker can point a name at this address but cannot add it to the
-    certificate.
+    Over TLS, every host name is trusted. An attacker can point a host name at this address, but cannot add that name to
+    the certificate.
     """
     is_listed = host in options.own_hosts or (host in options.host_whitelist and host != _EVERYBODY)
     return is_secure or is_listed or host == "localhost" or is_address(host)
@@ -74,7 +74,7 @@ def is_console_file(path: str) -> bool:
 
 
 def may_call(request: Request, options: HttpOptions, *, is_secure: bool) -> bool:
-    """Whether the JSON gateway accepts calls from the requesting web page, if there is one."""
+    """Return whether the JSON gateway accepts calls from the request's origin, if it has one."""
     origin = request.header("origin")
     if request.path.startswith(_OWN_CALLS):
         # An origin listed in ``cors`` is allowed, because it may be a proxy for the console. The response has no
@@ -86,7 +86,7 @@ def may_call(request: Request, options: HttpOptions, *, is_secure: bool) -> bool
 
 
 def cors_headers_of(request: Request, options: HttpOptions) -> Headers:
-    """Return the CORS headers for a request; the console's files and calls have none."""
+    """Return the CORS headers for a request. Console files and console calls never get CORS headers."""
     if request.path.startswith(_OWN_CALLS) or is_console_file(request.path):
         return ()
     return cors_headers(request.header("origin"), options)
@@ -106,19 +106,19 @@ def cors_headers(origin: str, options: HttpOptions) -> Headers:
 
 
 def refused_console(host: str) -> str:
-    """Return the error for a console request under an unknown host name."""
+    """Return the error message for a console request that uses an unknown host name."""
     return (
         f"zetcd does not serve the console for the host {host!r}.\n"
-        f'Use an IP address or an advertised name, or set host-whitelist = ["*", "{host}"].\n'
-        "Other names are refused so that a web page cannot reach the console through a name of its own "
-        "(DNS rebinding).\n"
+        f'Use an IP address or an advertised host name, or set host-whitelist = ["*", "{host}"].\n'
+        "Other host names are rejected to prevent malicious web pages from reaching the console "
+        "through DNS rebinding.\n"
     )
 
 
 def refused_host(host: str) -> str:
-    """Return the error for a request whose host is not allowed."""
+    """Return the error message for a request whose host is not allowed."""
     return (
         f"zetcd does not serve requests for the host {host!r}.\n"
-        "Add it to host-whitelist, or use TLS. Names that are not listed are refused so that a web "
-        "page cannot reach this member through a name of its own (DNS rebinding).\n"
+        "Add the host to host-whitelist, or use TLS. Unlisted host names are rejected to prevent "
+        "malicious web pages from reaching this member through DNS rebinding.\n"
     )

@@ -1,7 +1,7 @@
-"""Spreads JSON translation over several turns, by queueing long translations as jobs on their connections.
+"""Spreads long JSON translations over several event loop iterations by queuing them as per-connection jobs.
 
-Connections are served round-robin, up to about `TURN_WORK_MAX` per turn. Translation pauses for a client that is
-not reading.
+Connections are served round-robin, with roughly `TURN_WORK_MAX` units of work per event loop iteration. Translation is
+paused for clients that are not reading.
 """
 
 from __future__ import annotations
@@ -11,14 +11,14 @@ from typing import Final
 
 from zetcd.gateway.transport.http.connection import HttpConnection, HttpShared, Job
 
-#: The work limit of one turn, in JSON fields, which take about 1.5 µs each.
+#: Maximum amount of work per event loop iteration, measured in JSON fields. Each field takes about 1.5 µs.
 TURN_WORK_MAX: Final = 3_000
-#: Translation pauses for the rest of the turn once a connection has this much output.
+#: Once a connection has this much pending output, its translation jobs are paused until the next event loop iteration.
 _OUTPUT_BYTES_MAX: Final = 256 * 1024
 
 
 def work_of(text: bytes) -> int:
-    """Estimate the work of translating a chunk of JSON."""
+    """Estimate the cost of translating a chunk of JSON."""
     return 1 + text.count(b":") + len(text) // 256
 
 
@@ -29,7 +29,7 @@ def once(action: Callable[[], object]) -> Iterator[int]:
 
 
 def add(connection: HttpConnection, job: Job, size: int) -> None:
-    """Queue a job that holds ``size`` bytes, behind the connection's earlier jobs."""
+    """Append a job to the connection's queue. ``size`` is the job's memory usage in bytes."""
     connection.backlog.append((job, size))
     connection.backlog_bytes += size
     connection.shared.queued_bytes += size
@@ -37,13 +37,13 @@ def add(connection: HttpConnection, job: Job, size: int) -> None:
 
 
 def wake(connection: HttpConnection) -> None:
-    """Resume the jobs of a connection, if it has any."""
+    """Resume a connection's pending jobs, if any."""
     if connection.backlog:
         connection.shared.busy[connection.number] = connection
 
 
 def work(shared: HttpShared, after: Callable[[HttpConnection, Exception | None], None]) -> None:
-    """Run jobs for one turn, and call ``after`` for each connection whose jobs have finished or failed."""
+    """Run jobs for one event loop iteration, calling ``after`` for each connection whose jobs finish or fail."""
     full: list[HttpConnection] = []
     done = 0
     while shared.busy and done < TURN_WORK_MAX:
@@ -71,7 +71,7 @@ def _step(connection: HttpConnection) -> int:
     first = connection.backlog[0]
     before = connection.output_bytes
     done = next(first[0], None)
-    # The backlog may already be empty, because ending the exchange clears it.
+    # The backlog may already be empty, because it is cleared when the request ends.
     if done is None and connection.backlog and connection.backlog[0] is first:
         connection.backlog.popleft()
         connection.backlog_bytes -= first[1]

@@ -1,6 +1,6 @@
-"""The state of one HTTP/1.1 connection, and the state that all connections share.
+"""Per-connection and shared state for the HTTP/1.1 transport.
 
-This module holds only state. The functions that change it are in `reading` and `writing`.
+This module only defines the state. The functions that modify it are in `reading` and `writing`.
 """
 
 from __future__ import annotations
@@ -19,12 +19,12 @@ from zetcd.gateway.transport.http.frames import FrameReader
 from zetcd.gateway.transport.http.options import HttpOptions, Surface
 
 HttpEvent = Event | HttpRequest
-#: A task that translates JSON in steps, and yields the cost of each step; see `backlog`.
+#: A task that translates JSON incrementally and yields the cost of each step; see `backlog`.
 Job = Iterator[int]
 
 
 class HttpShared:
-    """The state that all connections of a process share: limits, paths, events and deadlines."""
+    """State shared by all connections in a process: limits, paths, events and deadlines."""
 
     def __init__(
         self,
@@ -37,41 +37,42 @@ class HttpShared:
         self.bindings = bindings
         self.endpoints = endpoints
         self.events: list[HttpEvent] = []
-        #: Connections that may have something to write.
+        #: Connections that may have pending output.
         self.dirty: dict[int, HttpConnection] = {}
         #: The connections that have runnable jobs.
         self.busy: dict[int, HttpConnection] = {}
-        #: The translation work done in this turn outside of jobs.
+        #: The amount of translation work done outside of jobs during the current event loop iteration.
         self.turn_work = 0
         #: The total size of the messages that are being translated to JSON in memory.
         self.collecting_bytes = 0
         self.defects = defects
-        #: The connection of each request that has been passed to the application.
+        #: Maps the token of each request that the application is handling to its connection.
         self.open: dict[int, HttpConnection] = {}
         self.last_token = HTTP_TOKENS
-        #: The total size of the incomplete request bodies of all connections.
+        #: Total size of incomplete request bodies across all connections.
         self.body_bytes = 0
-        #: The total size of the queued responses of all connections.
+        #: Total size of queued responses across all connections.
         self.queued_bytes = 0
         #: The current time, as passed in by the caller.
         self.now = 0.0
         self.is_draining = False
-        #: How often each limit has ended a call or a connection.
+        #: The number of calls or connections terminated by each limit.
         self.refusals: Counter[str] = Counter()
-        #: Whether authentication is on.
+        #: Whether authentication is enabled.
         self.is_guarded = False
-        #: Call tokens, scheduled by deadline.
+        #: Deadline timers, keyed by call token.
         self.deadlines: TimerWheel[int] = TimerWheel()
-        #: Connection numbers, scheduled by the time of their next check.
+        #: Timers for each connection's next timeout check, keyed by connection number.
         self.timers: TimerWheel[int] = TimerWheel()
 
 
 class HttpConnection:
-    """One HTTP/1.1 connection, which serves one request at a time.
+    """An HTTP/1.1 connection. Requests are served one at a time.
 
     Invariants:
-        - `exchange` is the request whose answer is not complete, if any.
-        - After `is_closed` nothing but `output` is left to do; after `is_lingering` all input is ignored.
+        - `exchange` is the request whose response has not been completed yet, if there is one.
+        - Once `is_closed` is set, the only remaining work is to flush `output`. Once `is_lingering` is set, all input
+          is ignored.
     """
 
     def __init__(
@@ -90,31 +91,31 @@ class HttpConnection:
         self.exchange: Exchange | None = None
         #: The frame reader that replaces h11 once the client has switched to WebSocket.
         self.frames: FrameReader | None = None
-        #: Whether a request has started to arrive, but its headers are not complete yet.
+        #: Whether part of a request has arrived but its headers are still incomplete.
         self.has_partial = True
-        #: When the request's first byte arrived, or when the last response was sent.
+        #: The time at which the request's first byte arrived or the previous response was sent.
         self.since = shared.now
         self.is_reading = False
         self.output: deque[bytes | memoryview] = deque()
         self.output_bytes = 0
-        #: The current request's translation jobs, each with the memory that it holds.
+        #: The current request's translation jobs, each paired with its memory usage.
         self.backlog: deque[tuple[Job, int]] = deque()
         self.backlog_bytes = 0
-        #: Whether the first job is building a whole message in memory. Such a job writes nothing yet, and other
-        #: jobs may be waiting for its memory.
+        #: Whether the first job is assembling a complete message in memory. Such a job produces no output until it
+        #: finishes, and other jobs may be waiting for it to release its memory.
         self.is_collecting = False
         #: The number of bytes written to the socket.
         self.sent_bytes = 0
-        #: Whether the socket is currently full, and since when.
+        #: Whether the socket's write buffer is full, and the time at which it filled up.
         self.is_paused = False
         self.paused_at = 0.0
         self.is_lingering = False
         self.is_closed = False
-        #: When the next check of this connection is due.
+        #: The time of this connection's next timeout check.
         self.timer_at = float("inf")
 
     def due(self) -> float:
-        """Return when this connection times out."""
+        """Return the time at which this connection will time out."""
         options = self.shared.options
         if self.is_lingering:
             return self.since + options.linger_timeout
@@ -129,14 +130,14 @@ class HttpConnection:
         return self.since + options.body_timeout
 
     def set_timer(self) -> None:
-        """Schedule a check for when this connection may time out."""
+        """Schedule the connection's next timeout check."""
         due = self.due()
         if due < self.timer_at:
             self.timer_at = due
             self.shared.timers.add(self.number, self.number, due, self.shared.now)
 
     def write(self, data: bytes | None) -> None:
-        """Queue bytes for the socket."""
+        """Queue data to be written to the socket."""
         if data:
             self.output.append(data)
             self.output_bytes += len(data)
@@ -144,7 +145,7 @@ class HttpConnection:
         self.shared.dirty[self.number] = self
 
     def take_output(self, bytes_max: int = sys.maxsize) -> bytes:
-        """Remove and return the first bytes of the queued output."""
+        """Remove and return up to ``bytes_max`` bytes from the front of the output queue."""
         chunks: list[bytes | memoryview] = []
         size = 0
         while self.output and size < bytes_max:
@@ -161,20 +162,20 @@ class HttpConnection:
         return b"".join(chunks)
 
     def drop_output(self) -> None:
-        """Discard the queued output of a closed socket."""
+        """Discard the queued output after the socket has closed."""
         self.output.clear()
         self.shared.queued_bytes -= self.output_bytes
         self.output_bytes = 0
 
     def drop_backlog(self) -> None:
-        """Forget the jobs of an exchange that is over."""
+        """Discard the remaining jobs after a request has ended."""
         self.backlog.clear()
         self.shared.queued_bytes -= self.backlog_bytes
         self.backlog_bytes = 0
 
     @property
     def queued_bytes(self) -> int:
-        """The size of the output queued for the client, including output not yet translated."""
+        """The number of bytes queued for the client, including output that has not been translated to JSON yet."""
         return self.output_bytes + self.backlog_bytes
 
     def close(self) -> None:

@@ -15,7 +15,7 @@ from zetcd.gateway.transport.http.json_stream import JsonSplitter
 from zetcd.gateway.transport.http.json_writer import JsonWriter
 from zetcd.gateway.transport.http.options import Surface
 
-#: Call tokens above this value belong to HTTP/1.1, and those below it belong to gRPC.
+#: HTTP/1.1 calls use tokens above this value, and gRPC calls use tokens below it.
 HTTP_TOKENS: Final = 1 << 62
 #: The maximum number of query parameters that are parsed.
 _QUERY_PAIRS_MAX: Final = 100
@@ -23,9 +23,9 @@ _QUERY_PAIRS_MAX: Final = 100
 
 @dataclass(frozen=True, slots=True)
 class Binding:
-    """A method and its message types.
+    """Associates a gRPC method with its request and response types.
 
-    Each path of the JSON gateway maps to one binding.
+    Each JSON gateway path maps to one binding.
     """
 
     method: Method
@@ -34,21 +34,21 @@ class Binding:
 
 
 class Request(NamedTuple):
-    """A request's first line and headers."""
+    """The request line and headers of an HTTP request."""
 
     method: str
     #: The percent-decoded path, without the query.
     path: str
     query: tuple[tuple[str, str], ...]
-    #: The (name, value) pairs, with names in lower case.
+    #: The headers as (name, value) pairs, with lowercase names.
     headers: tuple[tuple[str, str], ...]
-    #: The query as received, without its question mark, or empty if there is none.
+    #: The raw query string without the leading question mark, or an empty string if there is none.
     raw_query: str = ""
-    #: The path as received.
+    #: The raw path, before percent-decoding.
     raw_path: str = ""
 
     def header(self, name: str) -> str:
-        """Return the first header with this name, or "" if there is none."""
+        """Return the value of the first header with this name, or "" if there is none."""
         return next((value for key, value in self.headers if key == name), "")
 
     def query_values(self, name: str) -> tuple[str, ...]:
@@ -56,7 +56,7 @@ class Request(NamedTuple):
         return tuple(value for key, value in self.query if key == name and value)
 
     def has_query(self, name: str) -> bool:
-        """Whether a parameter is there, with or without a value."""
+        """Return whether a query parameter is present, with or without a value."""
         return any(key == name for key, _ in self.query)
 
 
@@ -64,14 +64,14 @@ def read_request(method: bytes, target: bytes, headers: list[tuple[bytes, bytes]
     """Build a `Request` from the raw method, target and headers.
 
     Raises:
-        ValueError: the target is not a path.
+        ValueError: the request target is not a valid path.
     """
     text = target.decode("ascii")
     if not text.startswith("/") and text != "*":
-        # This is the absolute form that proxies use. Only its path matters.
+        # Proxies send the request target as an absolute URL. Only the path is needed.
         scheme, found, rest = text.partition("://")
         if not found or scheme not in ("http", "https"):
-            raise ValueError("the target is not a path")
+            raise ValueError("the request target is not a valid path")
         text = f"/{rest.partition('/')[2]}"
     path, _, query = text.partition("?")
     pairs = parse_qsl(query, keep_blank_values=True, max_num_fields=_QUERY_PAIRS_MAX)
@@ -86,7 +86,7 @@ def read_request(method: bytes, target: bytes, headers: list[tuple[bytes, bytes]
 
 
 def clean_path(path: str) -> str:
-    """Return a path without empty or dot segments, as Go's ServeMux requires."""
+    """Remove empty, "." and ".." segments from a path, as Go's ServeMux does."""
     steps: list[str] = []
     for step in path.split("/"):
         if step == "..":
@@ -98,7 +98,7 @@ def clean_path(path: str) -> str:
 
 
 class HttpAnswer(NamedTuple):
-    """A complete response, or the headers of a response whose body follows."""
+    """A complete HTTP response, or just the headers if the body is sent separately."""
 
     status: int
     #: The content type; empty if there is no body.
@@ -115,11 +115,11 @@ class Exchange:
     request: Request
     #: The CORS headers, which are sent with every response.
     cors: tuple[tuple[str, str], ...]
-    #: The response with which the request is refused; None if it is served.
+    #: The error response to send if the request was rejected, or None if it was accepted.
     refusal: HttpAnswer | None = None
-    #: The JSON gateway method that is called; None for any other request.
+    #: The JSON gateway method being called, or None if the request is not a gateway call.
     binding: Binding | None = None
-    #: The start time that the method's metrics returned for this call.
+    #: The start time of the call, as returned by the method's metrics.
     began_at: float = 0.0
     #: The number of body bytes received so far, including discarded ones.
     body_bytes: int = 0
@@ -127,43 +127,44 @@ class Exchange:
     body: bytearray = field(default_factory=bytearray)
     #: Splits a streamed body into messages.
     splitter: JsonSplitter | None = None
-    #: Messages that arrived while the stream was held.
+    #: Messages that arrived while delivery on the stream was paused.
     held: deque[bytes] = field(default_factory=deque)
     held_bytes: int = 0
     is_held: bool = False
     #: Whether the whole request has arrived.
     has_ended: bool = False
-    #: Whether the connection is closed after this response.
+    #: Whether to close the connection after this response.
     is_last: bool = False
-    #: Whether the application has received the request and not yet finished it.
+    #: Whether the application has received the request and is still handling it.
     is_open: bool = False
-    #: Whether the response headers have been sent, after which they cannot report an error.
+    #: Whether the response headers have been sent. After that, errors can no longer be reported in the headers.
     has_begun: bool = False
-    #: The bytes of the current message that `send_part` has yet to supply.
+    #: The number of bytes of the current message that have yet to be passed to `send_part`.
     part_left: int = 0
     #: Translates the current message into JSON.
     writer: JsonWriter | None = None
-    #: Whether the application has finished the call, although the end is still queued in the backlog.
+    #: Whether the application has finished the call while the rest of the response is still queued in the backlog.
     is_finished: bool = False
-    #: Whether the application got FULL and is waiting for `Writable`.
+    #: Whether the application received FULL and is waiting for a `Writable` event.
     wants_room: bool = False
     #: The call's deadline, or None if it has none.
     deadline: float | None = None
-    #: Whether a single-request call has received its request through a message stream, such as a WebSocket.
+    #: Whether the call's single request message has arrived. Used when the request is sent over a message stream such
+    #: as a WebSocket.
     is_asked: bool = False
-    #: Whether this is a WebSocket, in which messages travel in frames once the upgrade request has ended.
+    #: Whether this is a WebSocket request. After the upgrade, messages are exchanged in frames.
     is_web_socket: bool = False
     #: Whether this is a HEAD request, whose response has no body.
     is_head: bool = False
 
     @property
     def kept_bytes(self) -> int:
-        """The number of buffered body bytes, which count towards the process-wide limit."""
+        """The number of buffered body bytes that count toward the process-wide limit."""
         return len(self.body) + (0 if self.splitter is None else self.splitter.kept_bytes)
 
 
 class HttpRequest(msgspec.Struct, frozen=True, gc=False):
-    """A request for an HTTP endpoint such as ``/health``. The application answers it with `HttpTransport.respond`."""
+    """A request for an HTTP endpoint such as ``/health``. The application replies with `HttpTransport.respond`."""
 
     token: int
     request: Request

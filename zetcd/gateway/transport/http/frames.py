@@ -1,7 +1,7 @@
 """Encodes and decodes WebSocket frames (RFC 6455), without I/O.
 
-Payloads are passed on in chunks as they arrive, so only incomplete headers and control frames, which are small, are
-buffered here. The consumer interprets the chunks and limits their total size.
+Payloads are delivered in chunks as they arrive, so this module buffers only small amounts of data: incomplete headers
+and control frames. The consumer is responsible for interpreting the chunks and limiting their total size.
 """
 
 from __future__ import annotations
@@ -19,7 +19,7 @@ PONG: Final = 0xA
 _CONTROLS: Final = frozenset({CLOSE, PING, PONG})
 _OPCODES: Final = _CONTROLS | {CONTINUATION, TEXT_FRAME, BINARY_FRAME}
 
-#: The status codes of CLOSE frames.
+#: Status codes for CLOSE frames.
 NORMAL: Final = 1000
 PROTOCOL_ERROR: Final = 1002
 
@@ -32,11 +32,11 @@ _LONG: Final = struct.Struct(">Q")
 
 
 class WebSocketFault(Exception):
-    """A violation of the WebSocket protocol by the peer."""
+    """Raised when the peer violates the WebSocket protocol."""
 
 
 class FramePart(NamedTuple):
-    """A chunk of a message. Message boundaries are determined from the JSON."""
+    """A chunk of message data. Message boundaries are found by scanning the JSON content."""
 
     data: bytes
 
@@ -48,7 +48,7 @@ class Control(NamedTuple):
     payload: bytes
 
 
-# --- out -------------------------------------------------------------------------------------------
+# --- encoding --------------------------------------------------------------------------------------
 
 
 def frame(opcode: int, payload: bytes, *, is_final: bool = True) -> bytes:
@@ -68,25 +68,25 @@ def close_frame(code: int, reason: str = "") -> bytes:
     return frame(CLOSE, _SHORT.pack(code) + text.encode())
 
 
-# --- in --------------------------------------------------------------------------------------------
+# --- decoding --------------------------------------------------------------------------------------
 
 
 class FrameReader:
-    """Parses a client's frames from bytes that may be split at any point.
+    """Incrementally parses a client's frames. The input may be split at any byte boundary.
 
-    Invariant: `_buffer` holds only an incomplete frame header or an incomplete control frame.
+    Invariant: `_buffer` contains at most an incomplete frame header or an incomplete control frame.
     """
 
     __slots__ = ("_buffer", "_is_in_message", "_left", "_mask", "_offset")
 
     def __init__(self) -> None:
         self._buffer = b""
-        #: The payload bytes still expected for the current data frame.
+        #: The number of payload bytes remaining in the current data frame.
         self._left = 0
         self._mask = b""
-        #: The payload bytes received so far, modulo the mask length.
+        #: The number of payload bytes received so far, modulo the mask length.
         self._offset = 0
-        #: Whether a message has begun and its last frame has not arrived yet.
+        #: Whether a fragmented message is in progress and its final frame has not arrived yet.
         self._is_in_message = False
 
     def feed(self, data: bytes) -> Iterator[FramePart | Control]:
@@ -122,7 +122,7 @@ class FrameReader:
     def _begin(self, header: _Header) -> None:
         """Start reading a data frame whose header has been parsed."""
         if (header.opcode == CONTINUATION) != self._is_in_message:
-            raise WebSocketFault("a message within a message, or a continuation of nothing")
+            raise WebSocketFault("missing or unexpected continuation frame")
         self._is_in_message = not header.is_final
         self._mask = header.mask
         self._left, self._offset = header.length, 0
@@ -133,7 +133,7 @@ class _Header(NamedTuple):
     is_final: bool
     length: int
     mask: bytes
-    #: Where the payload begins.
+    #: The offset at which the payload starts.
     end: int
 
 
@@ -144,11 +144,11 @@ def _read_header(data: bytes, start: int) -> _Header | None:
     first, second = data[start], data[start + 1]
     opcode, is_final, length = first & 0xF, bool(first & _FINAL), second & ~_MASKED
     if first & _RESERVED or opcode not in _OPCODES:
-        raise WebSocketFault("a frame of an extension that was not agreed on")
+        raise WebSocketFault("frame uses an extension that was not negotiated")
     if not second & _MASKED:
-        raise WebSocketFault("a frame that is not masked")
+        raise WebSocketFault("client frames must be masked")
     if opcode in _CONTROLS and (not is_final or length > _CONTROL_BYTES_MAX):
-        raise WebSocketFault("a control frame is fragmented, or too large")
+        raise WebSocketFault("control frame is fragmented or too large")
     extended = {126: _SHORT, 127: _LONG}.get(length)
     at = start + 2
     end = at + (extended.size if extended else 0) + 4
@@ -157,7 +157,7 @@ def _read_header(data: bytes, start: int) -> _Header | None:
     if extended is not None:
         (length,) = extended.unpack_from(data, at)
         if length >> 63:
-            raise WebSocketFault("a frame of an impossible length")
+            raise WebSocketFault("invalid frame length")
     return _Header(opcode, is_final, length, data[end - 4 : end], end)
 
 

@@ -1,14 +1,14 @@
-"""Implements proto3's JSON mapping in both directions, with the options of etcd's gateway and without I/O.
+"""Converts messages to and from proto3 JSON, using the same options as etcd's gateway. Performs no I/O.
 
-    out    names as in the .proto file; fields at their default left out; 64-bit numbers as text, bytes
-           in base64, enumerations by name
-    in     names as in the .proto file or in lower camel case; numbers as numbers or as text, also with an
-           exponent or a fraction of zero, and read exactly; base64 of either alphabet, padded or not;
-           enumerations by name or number; null is a field left out, and neither a message nor one of a
-           list; fields that are not known are skipped
+    out    Field names match the .proto file, and fields that have their default value are omitted.
+           64-bit integers are written as strings, bytes as base64, and enum values by name.
+    in     Field names may match the .proto file or be in lower camel case. Unknown fields are ignored.
+           Numbers are parsed exactly; they may be quoted, and may have an exponent or a zero fractional part. Both
+           base64 alphabets are accepted, with or without padding. Enum values may be given by name or number. A null
+           field is treated as omitted, but null is not valid as the whole message or as a list item.
 
-The protobuf package also implements this mapping, but its parser accepts invalid base64 and drops the characters
-that it cannot read. A client that forgot to encode a key would then write a different key.
+The protobuf package also implements the JSON mapping, but its parser accepts invalid base64 and silently drops the
+invalid characters. With that parser, a client that forgot to encode a key would write to a different key.
 """
 
 from __future__ import annotations
@@ -31,15 +31,15 @@ from zetcd.gateway.transport.http.options import HttpOptions
 
 P = TypeVar("P", bound=ProtoMessage)
 
-#: A value as the `json` module parses it.
+#: A value as parsed by the `json` module.
 JsonValue = None | bool | int | Decimal | str | list["JsonValue"] | dict[str, "JsonValue"]
 
-#: The maximum nesting depth of messages. Only transactions nest.
+#: Maximum nesting depth for messages. Only transactions can be nested.
 DEPTH_MAX: Final = 100
 
-#: The work limit of one `JsonReader` step, in the units of `backlog`.
+#: Maximum amount of work per `JsonReader` step, in the units used by `backlog`.
 _STEP_WORK: Final = 2_000
-#: The work charged for each message.
+#: The fixed cost of reading one message, in units of work.
 _MESSAGE_WORK: Final = 6
 _USUAL: Final = HttpOptions()
 
@@ -56,19 +56,22 @@ _LIMITS: Final[Mapping[int, tuple[int, int]]] = {
 
 
 class BadJson(Exception):
-    """The input is not valid JSON, or does not match its message type. The error text says where and why."""
+    """Raised when the input is invalid JSON or does not match the message type.
+
+    The error message includes the location and the reason.
+    """
 
 
-# --- out -------------------------------------------------------------------------------------------
+# --- encoding --------------------------------------------------------------------------------------
 
 
 def to_json(message: ProtoMessage) -> dict[str, JsonValue]:
-    """Return the JSON form of a message."""
+    """Convert a message to its JSON representation."""
     return {field.name: field_json(field, value) for field, value in message.ListFields()}
 
 
 def field_json(field: FieldDescriptor, value: object) -> JsonValue:
-    """Return the JSON form of a field's value."""
+    """Convert a field value to its JSON representation."""
     write = _writer(field)
     if field.is_repeated:
         return [write(each) for each in cast(Sequence[object], value)]
@@ -90,16 +93,16 @@ def _writer(field: FieldDescriptor) -> Callable[[object], JsonValue]:
     return lambda value: cast(JsonValue, value)
 
 
-# --- in --------------------------------------------------------------------------------------------
+# --- decoding --------------------------------------------------------------------------------------
 
 
 def read_json(data: bytes, kind: type[P], options: HttpOptions = _USUAL) -> P:
-    """Parse a message of type ``kind`` from the start of a text. An empty text gives an empty message.
+    """Parse a message of type ``kind`` from the start of ``data``. Empty input produces an empty message.
 
     As in etcd, anything after the first value is ignored.
 
     Raises:
-        BadJson: the text is not valid JSON for this message, or exceeds a limit of ``options``.
+        BadJson: the input is not valid JSON for this message type, or exceeds a limit in ``options``.
     """
     reader = JsonReader(data, kind, options)
     while not reader.is_done:
@@ -108,7 +111,7 @@ def read_json(data: bytes, kind: type[P], options: HttpOptions = _USUAL) -> P:
 
 
 class JsonReader(Generic[P]):
-    """Reads a message as `read_json` does, in steps."""
+    """An incremental version of `read_json`."""
 
     def __init__(self, data: bytes, kind: type[P], options: HttpOptions) -> None:
         """Parse the JSON text. Raises the same errors as `read_json`."""
@@ -116,11 +119,12 @@ class JsonReader(Generic[P]):
             count = data.count(b"{") + data.count(b"[") + data.count(b",")
             if count > options.json_values_max:
                 raise BadJson(
-                    f"the message has {count} objects, lists and commas, at most {options.json_values_max} are allowed"
+                    f"the message contains {count} objects, lists and commas, but at most "
+                    f"{options.json_values_max} are allowed"
                 )
         self.message = kind()
         self._items_max = options.json_list_items_max
-        #: The messages that remain to be filled in, as (message, JSON value, path, depth).
+        #: The messages that still need to be populated, as (message, JSON value, path, depth) tuples.
         self._left: deque[tuple[ProtoMessage, JsonValue, str, int]] = deque()
         self._left.append((self.message, _parse(data), "", 0))
 
@@ -130,7 +134,10 @@ class JsonReader(Generic[P]):
         return not self._left
 
     def step(self) -> int:
-        """Fill in some of the nested messages, and return the work done. Raises the same errors as `read_json`."""
+        """Populate the next batch of nested messages, and return the amount of work done.
+
+        Raises the same errors as `read_json`.
+        """
         work = 0
         while self._left and work < _STEP_WORK:
             before = len(self._left)
@@ -142,7 +149,7 @@ class JsonReader(Generic[P]):
         if not isinstance(value, dict):
             raise _unfit(path or "the message", value, "an object")
         if depth > DEPTH_MAX:
-            raise BadJson(f"{path}: nested too deep")
+            raise BadJson(f"{path}: nested too deeply")
         fields = _fields(message.DESCRIPTOR)
         seen: dict[str, str] = {}
         for name, given in value.items():
@@ -152,7 +159,7 @@ class JsonReader(Generic[P]):
             oneof = field.containing_oneof
             slot = field.name if oneof is None else oneof.name
             if slot in seen:
-                raise BadJson(f"{path}{name}: only one of this field and {seen[slot]} can be set")
+                raise BadJson(f"{path}{name}: cannot be set together with {seen[slot]}")
             seen[slot] = name
             if field.is_repeated:
                 self._set_list(message, field, given, f"{path}{name}", depth)
@@ -171,8 +178,8 @@ class JsonReader(Generic[P]):
             raise _unfit(path, value, "a list")
         has_messages = field.type == FieldDescriptor.TYPE_MESSAGE
         if len(value) > self._items_max:
-            # A transaction is the only request that has lists of messages.
-            too_long = f"{path}: has {len(value)} items, at most {self._items_max} are allowed"
+            # Transactions are the only requests that contain lists of messages.
+            too_long = f"{path}: the list has {len(value)} items, but at most {self._items_max} are allowed"
             raise BadJson(TooManyOps.text if has_messages else too_long)
         target = getattr(message, field.name)
         for position, each in enumerate(value):
@@ -198,13 +205,13 @@ def _parse(data: bytes) -> JsonValue:
 
 
 def _refuse_constant(name: str) -> NoReturn:
-    raise ValueError(f"{name} is no JSON")
+    raise ValueError(f"{name} is not a valid JSON value")
 
 
 def _object(pairs: list[tuple[str, JsonValue]]) -> dict[str, JsonValue]:
     found = dict(pairs)
     if len(found) < len(pairs):
-        raise ValueError("a name is given twice in one object")
+        raise ValueError("duplicate key in object")
     return found
 
 
@@ -216,7 +223,8 @@ def _decimal(text: str) -> Decimal:
 
 
 _DECODER: Final = json.JSONDecoder(
-    # Numbers with a fraction or an exponent are parsed exactly, because libraries write large ids that way.
+    # Parse numbers that have a fraction or exponent without losing precision, because some libraries write large ids
+    # that way.
     parse_float=_decimal,
     object_pairs_hook=_object,
     parse_constant=_refuse_constant,
@@ -231,7 +239,7 @@ def _fields(descriptor: Descriptor) -> Mapping[str, FieldDescriptor]:
 
 
 def _scalar(field: FieldDescriptor, value: JsonValue, path: str) -> bool | int | str | bytes | None:
-    """Convert a JSON value for a field. Return None for an unknown enum name."""
+    """Convert a JSON value to a field's type. Return None for an unknown enum name."""
     if field.type == FieldDescriptor.TYPE_BOOL:
         if not isinstance(value, bool):
             raise _unfit(path, value, "true or false")
@@ -288,16 +296,17 @@ def _whole(value: JsonValue, low: int, high: int, path: str) -> int:
         except ValueError:
             number = None
     if number is None or not low <= number <= high:
-        raise _unfit(path, value, f"a whole number between {low} and {high}")
+        raise _unfit(path, value, f"an integer between {low} and {high}")
     return number
 
 
 def _whole_part(value: Decimal) -> int | None:
-    """Return a number as an integer, or None if it has a fraction or is too large for any field."""
+    """Convert a number to an integer. Return None if it has a fractional part or is too large for any field."""
     if not value:
         return 0
     if not 0 <= value.adjusted() < _DIGITS_MAX:
-        # The value is not computed, because an exponent may stand for more digits than fit in memory.
+        # Reject the number without converting it, because a huge exponent could expand to more digits than fit in
+        # memory.
         return None
     whole = int(value)
     return whole if whole == value else None
@@ -311,4 +320,4 @@ def _unfit(path: str, value: JsonValue, wanted: str) -> BadJson:
     else:
         shown = "a list" if isinstance(value, list) else f"{value!r:.60}"
         shown = f"{value!s:.60}" if isinstance(value, Decimal) else shown
-    return BadJson(f"{path.rstrip('.')}: is {shown}, must be {wanted}")
+    return BadJson(f"{path.rstrip('.')}: expected {wanted}, got {shown}")

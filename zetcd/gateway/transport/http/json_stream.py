@@ -10,7 +10,7 @@ from typing import Final
 
 from zetcd.gateway.transport.http.json_messages import BadJson
 
-#: The characters that determine where an object ends.
+#: Matches the characters that are relevant to finding the end of a JSON object.
 _MARK: Final = re.compile(rb'["{}\\]')
 _CONTENT: Final = re.compile(rb"[^ \t\r\n]")
 _WHITE_SPACE: Final = b" \t\r\n"
@@ -25,7 +25,7 @@ class JsonSplitter:
     __slots__ = ("_buffer", "_bytes_max", "_depth", "_is_in_text", "_scanned")
 
     def __init__(self, bytes_max: int) -> None:
-        """Expect objects of at most ``bytes_max`` bytes."""
+        """Create a splitter that accepts objects of up to ``bytes_max`` bytes."""
         self._bytes_max = bytes_max
         self._buffer = bytearray()
         self._scanned = 0
@@ -34,7 +34,7 @@ class JsonSplitter:
 
     @property
     def kept_bytes(self) -> int:
-        """The buffered size of the incomplete object."""
+        """The number of bytes buffered for the incomplete object."""
         return len(self._buffer)
 
     def drop(self) -> None:
@@ -42,7 +42,7 @@ class JsonSplitter:
         self._buffer.clear()
 
     def feed(self, data: bytes) -> list[bytes]:
-        """Consume bytes, and return the objects that are now complete.
+        """Process more input, and return any objects that it completes.
 
         Raises:
             BadJson: a value is not an object, or is too large.
@@ -54,7 +54,7 @@ class JsonSplitter:
             del self._buffer[:end]
             self._scanned = 0
         if len(self._buffer) > self._bytes_max:
-            raise BadJson(f"an object of more than {self._bytes_max} bytes")
+            raise BadJson(f"JSON object is larger than {self._bytes_max} bytes")
         return objects
 
     def end(self) -> None:
@@ -64,10 +64,10 @@ class JsonSplitter:
             BadJson: the last object is incomplete.
         """
         if self._buffer.strip(_WHITE_SPACE):
-            raise BadJson("unexpected end of the stream")
+            raise BadJson("unexpected end of stream")
 
     def _find_end(self) -> int | None:
-        """Return where the first object ends, or None if it is incomplete."""
+        """Return the end offset of the first object, or None if the object is incomplete."""
         buffer = self._buffer
         if not self._depth:
             first = _CONTENT.search(buffer)
@@ -75,7 +75,9 @@ class JsonSplitter:
             if not buffer:
                 return None
             if buffer[0] != ord("{"):
-                raise BadJson(f"invalid character {chr(buffer[0])!r}, an object must begin here")
+                raise BadJson(
+                    f"invalid character {chr(buffer[0])!r}, expected the start of an object"
+                )
         position = self._scanned
         while (mark := _MARK.search(buffer, position)) is not None:
             position = mark.end()

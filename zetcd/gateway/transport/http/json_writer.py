@@ -1,7 +1,8 @@
-"""Translates protobuf into JSON incrementally, so that a message of any size is handled in short steps.
+"""Translates protobuf to JSON incrementally, so that even very large messages are processed in short steps.
 
-The input may be split at any point. Complete fields are collected and translated by `json_messages`. A large nested
-message is translated field by field in the same way. The output is identical to that of a single pass.
+The input may be split at any byte boundary. Complete fields are collected and translated by `json_messages`, and large
+nested messages are likewise translated one field at a time. The output is the same as if the message had been
+translated all at once.
 """
 
 from __future__ import annotations
@@ -16,9 +17,9 @@ from google.protobuf.message_factory import GetMessageClass
 
 from zetcd.gateway.transport.http.json_messages import field_json
 
-#: The bytes of protobuf translated in one step. With the smallest keys, that takes about 3 ms.
+#: Number of protobuf bytes to translate per step. With minimum-size keys, a step takes about 3 ms.
 STEP_BYTES: Final = 16 * 1024
-#: The wire type of messages, bytes and strings. Apart from varints, etcd's API uses no other.
+#: The wire type for messages, bytes and strings. The only other wire type in etcd's API is varint.
 _DELIMITED: Final = 2
 
 _encode: Final = msgspec.json.encode
@@ -26,10 +27,10 @@ _encode: Final = msgspec.json.encode
 
 @dataclass(slots=True)
 class _Level:
-    """One nesting level: a message that is partly translated."""
+    """The state of a partially translated message at one nesting level."""
 
     kind: type[ProtoMessage]
-    #: Bytes of the message that are not translated yet.
+    #: The number of bytes in the message that have not been translated yet.
     left: int
     #: The name of the list that is currently open, or empty if there is none.
     open_list: str = ""
@@ -48,14 +49,17 @@ class JsonWriter:
     """Translates one protobuf message to JSON incrementally. The caller writes the opening brace."""
 
     def __init__(self, kind: type[ProtoMessage], length: int) -> None:
-        """Expect ``length`` bytes of protobuf, in which the items of each list are adjacent."""
+        """Create a writer for a ``length``-byte protobuf message.
+
+        The items of each repeated field must be contiguous.
+        """
         self._levels = [_Level(kind, length)]
         self._buffer = bytearray()
 
     def feed(self, part: bytes | memoryview) -> bytes:
         """Consume protobuf bytes, and return the JSON for the completed fields.
 
-        After the last byte, the result includes the closing braces.
+        Once the last byte has been consumed, the result also includes the closing braces.
         """
         self._buffer += part
         chunks: list[bytes] = []
@@ -84,9 +88,9 @@ class JsonWriter:
         level.left -= size
 
     def _whole_fields(self, level: _Level) -> tuple[int, tuple[FieldDescriptor, int, int] | None]:
-        """Return the offset at which the buffer's complete fields end.
+        """Return the end offset of the last complete field in the buffer.
 
-        If a large nested message follows, also return its (field, prefix size, length).
+        If the next field is a large nested message, also return a (field, prefix size, length) tuple for it.
         """
         buffer, end = self._buffer, 0
         size = min(len(buffer), level.left)

@@ -1,4 +1,4 @@
-"""The resource limits, timeouts and access options of the HTTP/1.1 transport."""
+"""Resource limits, timeouts and access control options for the HTTP/1.1 transport."""
 
 from __future__ import annotations
 
@@ -13,9 +13,9 @@ MIB: Final = 1024 * KIB
 class Surface(IntEnum):
     """The set of paths that a listener serves."""
 
-    #: Everything: the endpoints and the JSON gateway.
+    #: All HTTP endpoints and the JSON gateway.
     CLIENT = 0
-    #: Endpoints for monitoring only (``listen-metrics-urls``).
+    #: Only the monitoring endpoints (``listen-metrics-urls``).
     METRICS = 1
 
 
@@ -23,18 +23,19 @@ class Surface(IntEnum):
 class HttpOptions:
     """Resource limits per connection and per process. Times are in seconds."""
 
-    #: The size limit of one message, measured as protobuf (etcd: max-request-bytes + 512 KiB).
+    #: Maximum size of a message in its protobuf encoding (etcd: max-request-bytes + 512 KiB).
     message_bytes_max: int = 2 * MIB
 
     # --- access
 
-    #: Hosts that a request without TLS may name, or "*" for any (etcd: ``host-whitelist``).
+    #: Host names allowed in non-TLS requests, or "*" to allow all (etcd: ``host-whitelist``).
     host_whitelist: tuple[str, ...] = ("*",)
-    #: Origins whose pages may read answers, or "*" for any (etcd: ``cors``).
+    #: Origins that are allowed to read responses, or "*" to allow all (etcd: ``cors``).
     cors: tuple[str, ...] = ("*",)
-    #: Host names that are known to belong to this member. Its own pages may always make calls.
+    #: Host names that are known to belong to this member. Pages served by the member itself are always allowed to make
+    #: calls.
     own_hosts: tuple[str, ...] = ()
-    #: Whether the JSON gateway is served (etcd: ``enable-grpc-gateway``).
+    #: Whether the JSON gateway is enabled (etcd: ``enable-grpc-gateway``).
     has_json_gateway: bool = True
     #: Whether ``/debug/pprof`` is served (etcd: ``enable-pprof``).
     has_debug: bool = False
@@ -43,49 +44,53 @@ class HttpOptions:
 
     # --- connections
 
-    #: The limit on connections, which take about 10 kB each plus a socket. Further ones are closed at once.
+    #: Maximum number of connections. Each connection uses about 10 kB plus a socket. Connections over the limit are
+    #: closed immediately.
     connections_max: int = 100_000
 
     # --- input
 
-    #: The size limit of a request's first line and headers.
+    #: Maximum size of the request line and headers.
     header_bytes_max: int = 64 * KIB
-    #: The limit on the total size of incomplete bodies and of calls that wait for the application.
+    #: Maximum combined size of incomplete request bodies and calls that are waiting for the application.
     process_body_bytes_max: int = 1024 * MIB
-    #: The limit on pipelined bytes, which arrive before the previous request is answered.
+    #: Maximum number of pipelined bytes that a client may send before it receives the response to its previous request.
     pipelined_bytes_max: int = 64 * KIB
-    #: The limit on the message bytes that a client may send while its keep-alive stream is held.
+    #: Maximum number of message bytes that a client may send while its keep-alive stream is paused.
     held_bytes_max: int = 256 * KIB
 
-    #: The maximum number of items in one JSON list. It is at least ``max-txn-ops``.
+    #: Maximum number of items in a JSON list. This is never less than ``max-txn-ops``.
     json_list_items_max: int = 1_024
     #: The maximum number of objects, lists and commas in one JSON message. They are counted before parsing.
     json_values_max: int = 250_000
 
     # --- output
 
-    #: The limit on one connection's queued output. Beyond it, `send` returns FULL until half has been sent.
+    #: Maximum queued output per connection. `send` returns FULL while the queue exceeds this size.
     queue_bytes_max: int = 1 * MIB
-    #: The most bytes written to one socket per turn. Bytes buffered in a socket count towards no other limit.
+    #: Maximum number of bytes written to a socket per event loop iteration. No other limit covers data that is buffered
+    #: in the socket.
     turn_bytes_max: int = 256 * KIB
-    #: The limit on the queued output of all connections. Beyond it, the connection with the most is closed.
+    #: Maximum queued output across all connections. If the limit is exceeded, the connection with the most queued
+    #: output is closed.
     process_queue_bytes_max: int = 256 * MIB
 
-    # --- time
+    # --- timeouts
 
-    #: Timeout for the TLS handshake, and for a request's first line and headers, counted from its first byte (etcd
-    #: allows five minutes).
+    #: Timeout for the TLS handshake. The same timeout applies to receiving the request line and headers, starting from
+    #: the request's first byte (etcd allows five minutes).
     handshake_timeout: float = 10.0
-    #: Timeout for a body that is a single message. A stream of messages has no timeout.
+    #: Timeout for receiving a body that consists of a single message. Streaming bodies have no timeout.
     body_timeout: float = 60.0
-    #: How long a connection may be idle between two requests.
+    #: How long a connection may remain idle between requests.
     idle_timeout: float = 120.0
-    #: A connection is closed if its socket is full and the peer reads nothing for this long.
+    #: A connection is closed if its socket buffer is full and the peer does not read anything for this long.
     write_stall_timeout: float = 60.0
-    #: How long a client has to read the response to a request that the server did not read completely.
+    #: How long the connection remains open for the client to read the response, if the server responded without reading
+    #: the entire request.
     linger_timeout: float = 2.0
 
     @property
     def body_bytes_max(self) -> int:
-        """The size limit of a body, which allows for base64 and for field names."""
+        """Maximum size of a request body, allowing for the overhead of base64 and field names."""
         return self.message_bytes_max * 4 // 3 + 64 * KIB

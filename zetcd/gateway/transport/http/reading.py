@@ -1,7 +1,7 @@
-"""Reads requests: parses bytes into exchanges, and turns those into events for the application.
+"""Parses incoming HTTP requests and turns them into events for the application.
 
-A request's host, origin, path and method are checked when its headers arrive, and it is served once it is complete.
-Only streams of messages are served while they arrive.
+A request's host, origin, path and method are checked as soon as its headers arrive, but the request is not served until
+it is complete. Streaming requests are the exception: their messages are processed as they arrive.
 """
 
 from __future__ import annotations
@@ -70,17 +70,17 @@ from zetcd.gateway.transport.http.writing import (
     text_error,
 )
 
-#: The path prefix of the JSON gateway. Old clients use `_BETA_PREFIX` instead.
+#: The path prefix for the JSON gateway. Older clients use `_BETA_PREFIX` instead.
 GATEWAY_PREFIX: Final = "/v3/"
 _GATEWAY_NAME: Final = GATEWAY_PREFIX.removesuffix("/")
 _BETA_PREFIX: Final = "/v3beta/"
-#: The most bytes of an unwanted body that are read and discarded.
+#: Maximum number of bytes to read and discard from a request body that is not needed.
 _UNWANTED_BYTES_MAX: Final = 64 * 1024
-#: A body above this size is parsed as a job, interleaved with other work.
+#: Bodies larger than this are parsed in a background job that is interleaved with other work.
 _SMALL_BODY_BYTES: Final = 32 * 1024
 #: As in grpc-gateway, headers with this prefix become the call's metadata.
 _METADATA_PREFIX: Final = "grpc-metadata-"
-#: etcd's error text for a client certificate whose common name the JSON gateway would ignore.
+#: The error message that etcd returns when a client certificate has a common name, which the JSON gateway would ignore.
 _IGNORED_NAME: Final = (
     "CommonName of client sending a request against gateway will be ignored "
     "and not used as expected\n"
@@ -90,7 +90,7 @@ _NO_ROOM: Final = GrpcStatus(Code.RESOURCE_EXHAUSTED, "etcdserver: too many requ
 
 
 def receive(connection: HttpConnection, data: bytes) -> None:
-    """Consume a connection's bytes, which may be split at any point."""
+    """Process data received on a connection. The data may be split at any byte boundary."""
     if connection.is_closed or connection.is_lingering:
         return
     if connection.frames is not None:
@@ -136,7 +136,9 @@ def _step(connection: HttpConnection) -> bool:
     if event is h11.PAUSED:
         if len(machine.trailing_data[0]) > connection.shared.options.pipelined_bytes_max:
             _give_up(
-                connection, 400, "too much data was sent before the previous request was answered"
+                connection,
+                400,
+                "too much pipelined data was sent before the previous request completed",
             )
         return False
     if type(event) is h11.Request:
@@ -151,7 +153,7 @@ def _step(connection: HttpConnection) -> bool:
 
 
 def _give_up(connection: HttpConnection, status: int, reason: str) -> None:
-    """End a connection whose input can no longer be parsed."""
+    """Close a connection whose input can no longer be parsed."""
     exchange = connection.exchange
     if exchange is not None and exchange.is_open:
         _close_call(connection, exchange, Ending.REFUSED)
@@ -168,7 +170,7 @@ def _give_up(connection: HttpConnection, status: int, reason: str) -> None:
 
 
 def _close_call(connection: HttpConnection, exchange: Exchange, ending: Ending) -> None:
-    """Notify the application that a request has ended before the application finished it."""
+    """Notify the application that a request was terminated while it was still being handled."""
     shared = connection.shared
     if exchange.is_open:
         exchange.is_open = False
@@ -180,7 +182,7 @@ def _close_call(connection: HttpConnection, exchange: Exchange, ending: Ending) 
 
 
 def lose(connection: HttpConnection) -> None:
-    """Note that the socket is gone."""
+    """Clean up a connection after its socket has closed."""
     exchange = connection.exchange
     if exchange is not None:
         _close_call(connection, exchange, Ending.LOST)
@@ -199,18 +201,18 @@ def fail(connection: HttpConnection, error: Exception) -> None:
 
 
 def expire(connection: HttpConnection, exchange: Exchange) -> None:
-    """End a call whose deadline has passed."""
+    """Terminate a call whose deadline has expired."""
     status = GrpcStatus(Code.DEADLINE_EXCEEDED, "context deadline exceeded")
     connection.shared.events.append(Closed(exchange.token, Ending.DEADLINE))
     finish_call(connection, exchange, status)
     read_on(connection)
 
 
-# --- the head ----------------------------------------------------------------------------------------
+# --- request headers ---------------------------------------------------------------------------------
 
 
 def _begin(connection: HttpConnection, event: h11.Request) -> None:
-    """Check a request whose headers have arrived."""
+    """Validate a request once its headers have arrived."""
     shared = connection.shared
     shared.last_token += 1
     connection.has_partial = False
@@ -246,7 +248,7 @@ def _head_bytes(event: h11.Request) -> int:
 
 
 def _screen(connection: HttpConnection, exchange: Exchange) -> HttpAnswer | None:
-    """Return the response that refuses a request, or None if the request is served."""
+    """Return an immediate response, such as an error or a redirect, or None if the request should proceed."""
     request, options = exchange.request, connection.shared.options
     host = host_of(request)
     if not is_host_allowed(host, options, is_secure=connection.is_secure):
@@ -256,7 +258,7 @@ def _screen(connection: HttpConnection, exchange: Exchange) -> HttpAnswer | None
     query = f"?{request.raw_query}" if request.raw_query else ""
     path = clean_path(request.raw_path)
     if request.raw_path not in (path, "*"):
-        # Programs produce double slashes by joining a URL that ends with a slash to a path that begins with one.
+        # Double slashes are common when a client appends an absolute path to a base URL that has a trailing slash.
         return redirect(request, path + query)
     has_gateway = connection.surface is Surface.CLIENT and options.has_json_gateway
     if has_gateway and request.path.startswith(GATEWAY_PREFIX):
@@ -282,7 +284,8 @@ def _is_of_console(connection: HttpConnection, request: Request) -> bool:
 def _screen_call(connection: HttpConnection, exchange: Exchange) -> HttpAnswer | None:
     request, shared = exchange.request, connection.shared
     if connection.has_user and shared.is_guarded and not _is_of_console(connection, request):
-        # As in etcd, refuse a client that relies on its certificate, because it would be anonymous here.
+        # As in etcd, reject a client that relies on its certificate for authentication, because the JSON gateway would
+        # treat it as anonymous.
         return text_error(400, _IGNORED_NAME)
     binding = shared.bindings.get(request.path)
     if binding is None:
@@ -290,12 +293,10 @@ def _screen_call(connection: HttpConnection, exchange: Exchange) -> HttpAnswer |
     # Browsers open a WebSocket without a preflight request, so the origin check below is the only protection.
     wants_socket = binding.method.server_streams and is_upgrade(request)
     if request.method != "POST" and not wants_socket:
-        # As in grpc-gateway, the HTTP status is derived from the gRPC code, and is not 405.
+        # As in grpc-gateway, derive the HTTP status from the gRPC code instead of returning 405.
         return call_error(GrpcStatus(Code.UNIMPLEMENTED, "Method Not Allowed"))
     if not may_call(request, shared.options, is_secure=connection.is_secure):
-        text = (
-            f"pages from {request.header('origin')} may not call this member; see the cors setting"
-        )
+        text = f"requests from origin {request.header('origin')} are not allowed on this member; see the cors setting"
         return call_error(GrpcStatus(Code.PERMISSION_DENIED, text))
     timeout = request.header("grpc-timeout")
     if timeout and parse_timeout(timeout.encode("latin-1")) is None:
@@ -306,7 +307,7 @@ def _screen_call(connection: HttpConnection, exchange: Exchange) -> HttpAnswer |
 
 
 def _continue(connection: HttpConnection) -> None:
-    """Answer ``Expect: 100-continue`` by asking for the body, or by refusing the request."""
+    """Respond to ``Expect: 100-continue`` by either requesting the body or rejecting the request."""
     exchange = connection.exchange
     assert exchange is not None
     if exchange.refusal is not None:
@@ -323,7 +324,7 @@ def _length(exchange: Exchange) -> int:
     return int(text) if text.isdigit() else 0
 
 
-# --- the body ----------------------------------------------------------------------------------------
+# --- request body ------------------------------------------------------------------------------------
 
 
 def _take_body(connection: HttpConnection, data: bytes) -> None:
@@ -374,7 +375,7 @@ def _take_message(connection: HttpConnection, exchange: Exchange, text: bytes) -
     assert binding is not None
     message = read_json(text, binding.request, shared.options).SerializeToString()
     if len(message) > shared.options.message_bytes_max:
-        raise BadJson(f"a message of more than {shared.options.message_bytes_max} bytes")
+        raise BadJson(f"message is larger than {shared.options.message_bytes_max} bytes")
     binding.method.metrics.messages_received += 1
     if not binding.method.client_streams:
         exchange.is_asked = True
@@ -390,13 +391,13 @@ def _take_message(connection: HttpConnection, exchange: Exchange, text: bytes) -
 
 
 def _break(connection: HttpConnection, exchange: Exchange, status: GrpcStatus) -> None:
-    """End a stream because its client's input was refused."""
+    """Terminate a stream because the client's input was rejected."""
     connection.shared.events.append(Closed(exchange.token, Ending.REFUSED))
     finish_call(connection, exchange, status)
 
 
 def release(connection: HttpConnection, exchange: Exchange) -> None:
-    """Deliver the messages that arrived while the stream was held."""
+    """Deliver the messages that arrived while the stream was paused."""
     events, token = connection.shared.events, exchange.token
     exchange.is_held = False
     events.extend(StreamMessage(token, message) for message in exchange.held)
@@ -406,11 +407,11 @@ def release(connection: HttpConnection, exchange: Exchange) -> None:
         events.append(HalfClosed(token))
 
 
-# --- the end -----------------------------------------------------------------------------------------
+# --- end of the request ------------------------------------------------------------------------------
 
 
 def _end(connection: HttpConnection) -> None:
-    """Serve a request that is complete."""
+    """Serve a request once it has been fully received."""
     exchange, shared = connection.exchange, connection.shared
     if exchange is None:
         return
@@ -436,18 +437,18 @@ def _end(connection: HttpConnection) -> None:
 
 
 def _call(connection: HttpConnection, exchange: Exchange) -> None:
-    """Begin a call whose only message has arrived."""
+    """Start a call once its single request message has arrived."""
     job = _read_call(connection, exchange)
     if next(job, None) is not None:
         backlog.add(connection, job, 0)
 
 
 def _read_call(connection: HttpConnection, exchange: Exchange) -> Job:
-    """Parse a call's message in steps. Most messages need only one."""
+    """Parse a call's request message incrementally. Most messages take only one step."""
     shared, binding = connection.shared, exchange.binding
     assert binding is not None
     if len(exchange.body) > _SMALL_BODY_BYTES:
-        # Yield first, so that at most one large body is parsed per turn.
+        # Yield first, so that at most one large body is parsed per event loop iteration.
         yield 1
     try:
         reader = JsonReader(bytes(exchange.body), binding.request, shared.options)
@@ -475,7 +476,7 @@ def _read_call(connection: HttpConnection, exchange: Exchange) -> Job:
 
 
 def _open(connection: HttpConnection, exchange: Exchange) -> None:
-    """Begin a call whose messages are still to come."""
+    """Start a call whose request messages will arrive as a stream."""
     shared, binding = connection.shared, exchange.binding
     assert binding is not None
     exchange.splitter = JsonSplitter(shared.options.body_bytes_max)
@@ -485,7 +486,7 @@ def _open(connection: HttpConnection, exchange: Exchange) -> None:
 
 
 def _note_open(connection: HttpConnection, exchange: Exchange) -> float | None:
-    """Record that a request is passed to the application, and return its deadline."""
+    """Mark a request as delivered to the application, and return its deadline."""
     shared = connection.shared
     exchange.is_open = True
     shared.open[exchange.token] = connection
@@ -534,19 +535,19 @@ def _take_frames(connection: HttpConnection, reader: FrameReader, data: bytes) -
 def _take_control(connection: HttpConnection, exchange: Exchange, control: Control) -> None:
     if control.opcode == CLOSE:
         _close_call(connection, exchange, Ending.CANCELLED)
-        # The client's close code, if any, is echoed, so that both sides agree on it.
+        # Echo the client's close code, if it sent one, so that both sides report the same code.
         code = int.from_bytes(control.payload[:2], "big") if len(control.payload) > 1 else NORMAL
         leave(connection, exchange, code)
     elif control.opcode == PING:
         connection.write(frame(PONG, control.payload))
         if connection.output_bytes > 2 * connection.shared.options.queue_bytes_max:
-            # A client that keeps pinging and reads nothing would fill the memory.
+            # A client that keeps sending pings without reading the replies would otherwise exhaust memory.
             lose(connection)
             connection.close()
 
 
 def head_of(exchange: Exchange) -> Head:
-    """Return a call's `Head`, with its token and metadata but without its certificate."""
+    """Build a call's `Head`, including the auth token and metadata but not the client certificate."""
     assert exchange.binding is not None
     metadata = tuple(
         (name.removeprefix(_METADATA_PREFIX), value)

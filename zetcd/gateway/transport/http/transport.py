@@ -1,7 +1,7 @@
 """The HTTP/1.1 transport, which is driven in the same way as `zetcd.gateway.transport.grpc.Transport`.
 
-JSON gateway calls produce the same events as gRPC calls, and are answered with the same methods, so the code that
-serves them need not know their protocol. Their tokens are above `HTTP_TOKENS`.
+JSON gateway calls produce the same events as gRPC calls and use the same response methods, so the application does not
+need to know which protocol a call uses. HTTP call tokens are always greater than `HTTP_TOKENS`.
 """
 
 from __future__ import annotations
@@ -30,16 +30,16 @@ from zetcd.gateway.transport.http.writing import (
     send_line,
 )
 
-#: The memory overhead of a job.
+#: The memory overhead of each queued job, in bytes.
 _JOB_BYTES: Final = 512
 
 
 class HttpTransport:
-    """The HTTP/1.1 connections of a process.
+    """Manages a process's HTTP/1.1 connections.
 
     Invariants:
-        - Connection numbers and tokens are never used twice.
-        - After `lost` or a final `Output`, the connection's number is forgotten.
+        - Connection numbers and tokens are never reused.
+        - A connection number is no longer valid after `lost` is called or the final `Output` is returned.
     """
 
     def __init__(
@@ -64,11 +64,11 @@ class HttpTransport:
 
     @property
     def handshake_timeout(self) -> float:
-        """The timeout of the TLS handshake, in seconds."""
+        """The TLS handshake timeout, in seconds."""
         return self.options.handshake_timeout
 
     def guard(self, *, is_guarded: bool) -> None:
-        """Note whether authentication is on."""
+        """Record whether authentication is enabled."""
         self._shared.is_guarded = is_guarded
 
     def connect(
@@ -82,7 +82,7 @@ class HttpTransport:
         """Register a new connection. Return its number, or None if there are too many connections.
 
         Args:
-            now: monotonic seconds.
+            now: the monotonic time in seconds.
             surface: the set of paths that the listener serves.
             is_secure: whether the connection uses TLS.
             has_user: whether the client's certificate would identify a user over gRPC.
@@ -99,7 +99,7 @@ class HttpTransport:
         return connection.number
 
     def receive(self, number: int, data: bytes, now: float) -> bytes | None:
-        """Consume bytes. The result is always None, because no other protocol can take over."""
+        """Process received data. This always returns None, because no other protocol can take over the connection."""
         self._shared.now = now
         connection = self._connections.get(number)
         if connection is not None:
@@ -112,14 +112,14 @@ class HttpTransport:
         return number in self._connections
 
     def lost(self, number: int) -> None:
-        """Forget a connection whose socket has closed, and end its call."""
+        """Remove a connection whose socket has closed, and terminate its call."""
         connection = self._connections.pop(number, None)
         if connection is not None:
             lose(connection)
             self._shared.dirty.pop(number, None)
 
     def pause(self, number: int, now: float) -> None:
-        """Note that the socket is full."""
+        """Pause output because the socket's write buffer is full."""
         connection = self._connections.get(number)
         if connection is not None and not connection.is_paused:
             self._shared.now = now
@@ -128,7 +128,7 @@ class HttpTransport:
             connection.set_timer()
 
     def resume(self, number: int) -> None:
-        """Note that the socket has room again."""
+        """Resume output after the socket's write buffer has drained."""
         connection = self._connections.get(number)
         if connection is not None:
             connection.is_paused = False
@@ -136,7 +136,7 @@ class HttpTransport:
             backlog.wake(connection)
 
     def drain(self, now: float, grace_seconds: float) -> None:
-        """Close idle connections now, and every other connection after its response."""
+        """Close idle connections immediately, and close the rest once they have sent their current response."""
         self._shared.now = now
         self._shared.is_draining = True
         for connection in list(self._connections.values()):
@@ -144,36 +144,40 @@ class HttpTransport:
                 connection.close()
 
     def send_away(self, token: int) -> None:
-        """Close a call's connection after its response."""
+        """Close a call's connection once the response has been sent."""
         found = self._find(token)
         if found is not None:
             found[1].is_last = True
 
     @property
     def is_drained(self) -> bool:
-        """Whether draining is complete: all started requests were taken, and no JSON waits to be translated."""
+        """Whether draining is complete.
+
+        This means that all requests in progress have been delivered to the application and no JSON translation is
+        pending.
+        """
         if self.has_events or self.has_jobs:
             return False
         exchanges = (connection.exchange for connection in self._connections.values())
         return all(each.has_ended or each.splitter is not None for each in exchanges if each)
 
-    # --- to the application -----------------------------------------------------------------------
+    # --- events for the application ---------------------------------------------------------------
 
     def take_events(self) -> list[HttpEvent]:
-        """Return the events since the last call, in order."""
+        """Return and clear the pending events, oldest first."""
         shared = self._shared
         events, shared.events = shared.events, []
         return events
 
     @property
     def has_events(self) -> bool:
-        """Whether `take_events` would return something."""
+        """Whether there are pending events for `take_events` to return."""
         return bool(self._shared.events)
 
-    # --- from the application ---------------------------------------------------------------------
+    # --- responses from the application -----------------------------------------------------------
 
     def respond(self, token: int, answer: HttpAnswer) -> None:
-        """Answer a request for an endpoint. This does nothing if the client has disconnected."""
+        """Respond to a request for an HTTP endpoint. This does nothing if the client has disconnected."""
         found = self._find(token)
         if found is not None:
             respond(*found, answer)
@@ -192,7 +196,7 @@ class HttpTransport:
             backlog.add(found[0], answer_in_steps(*found, message), len(message))
 
     def finish(self, token: int, status: GrpcStatus = OK) -> None:
-        """End a call after its queued output. This does nothing if the call has already ended."""
+        """Finish a call once its queued output has been sent. This does nothing if the call has already ended."""
         found = self._unfinished(token)
         if found is None:
             return
@@ -217,7 +221,7 @@ class HttpTransport:
         return Sent.TAKEN
 
     def begin_message(self, token: int, length: int) -> Sent:
-        """Begin a call's only message, whose ``length`` bytes `send_part` then supplies."""
+        """Start a unary response of ``length`` bytes. Use `send_part` to supply the contents."""
         found = self._unfinished(token)
         if found is None:
             return Sent.GONE
@@ -225,7 +229,7 @@ class HttpTransport:
         return Sent.TAKEN
 
     def send_part(self, token: int, part: bytes) -> Sent:
-        """Send the next bytes of the current message."""
+        """Send the next part of the current message."""
         found = self._unfinished(token)
         if found is None:
             return Sent.GONE
@@ -243,35 +247,35 @@ class HttpTransport:
         """Do nothing, because the HTTP status is not known until the first message."""
 
     def hold(self, token: int) -> None:
-        """Stop delivering a client's messages. A limited amount is buffered."""
+        """Pause delivery of a client's messages. A limited amount of data is buffered in the meantime."""
         found = self._find(token)
         if found is not None:
             found[1].is_held = True
 
     def release(self, token: int) -> None:
-        """Undo `hold`."""
+        """Resume message delivery on a stream that was paused by `hold`."""
         found = self._find(token)
         if found is not None and found[1].is_held:
             release(*found)
 
     def hold_call(self, token: int, size: int) -> bool:
-        """Count a queued call's ``size`` bytes towards the memory limit. Return False if the limit is exceeded."""
+        """Count a queued call's ``size`` bytes against the memory limit. Return False if the limit is exceeded."""
         if self._shared.body_bytes + size > self.options.process_body_bytes_max:
             return False
         self._shared.body_bytes += size
         return True
 
     def release_call(self, token: int, size: int) -> None:
-        """Undo `hold_call`, even if the call has ended."""
+        """Release the memory reserved by `hold_call`, even if the call has already ended."""
         self._shared.body_bytes -= size
 
     def calls_beside(self, token: int) -> int:
-        """Return how many calls are open on the connection of a call."""
+        """Return the number of open calls on the same connection as the given call."""
         return 1
 
     @property
     def refusals(self) -> Mapping[str, int]:
-        """How often each limit has ended a call or a connection."""
+        """The number of calls or connections terminated by each limit."""
         return self._shared.refusals
 
     def queued_bytes(self, token: int) -> int:
@@ -280,24 +284,24 @@ class HttpTransport:
         return 0 if found is None else found[0].queued_bytes
 
     def takes_answer(self, token: int, now: float, *, is_small: bool = False) -> bool:
-        """Return True, because a connection has one request at a time."""
+        """Always return True, because an HTTP/1.1 connection handles only one request at a time."""
         return True
 
     def taken_bytes(self, token: int) -> int:
-        """Return the bytes sent on a call's connection, a counter that grows while the client reads."""
+        """Return the number of bytes sent on a call's connection. The count increases as the client reads."""
         found = self._find(token)
         return 0 if found is None else found[0].sent_bytes
 
-    # --- to the sockets ---------------------------------------------------------------------------
+    # --- socket output ----------------------------------------------------------------------------
 
     @property
     def has_output(self) -> bool:
-        """Whether `take_output` may return something."""
+        """Whether there may be pending output for `take_output` to return."""
         return bool(self._shared.dirty or self._shared.busy)
 
     @property
     def has_jobs(self) -> bool:
-        """Whether JSON waits to be translated."""
+        """Whether any JSON translation jobs are pending."""
         return bool(self._shared.busy)
 
     def take_output(self) -> list[Output]:
@@ -325,10 +329,10 @@ class HttpTransport:
             self._tell_room(connection)
         return outputs
 
-    # --- time -------------------------------------------------------------------------------------
+    # --- timers -----------------------------------------------------------------------------------
 
     def next_timer(self) -> float | None:
-        """Return when `handle_timer` is next due, or None if no timer is set."""
+        """Return the time at which `handle_timer` should next be called, or None if no timer is set."""
         times = (self._shared.deadlines.next_due(), self._shared.timers.next_due())
         return min((time for time in times if time is not None), default=None)
 
@@ -364,13 +368,13 @@ class HttpTransport:
 
     @property
     def queued_bytes_total(self) -> int:
-        """The total size of the queued output of all connections."""
+        """Total number of output bytes queued across all connections."""
         return self._shared.queued_bytes
 
-    # --- inside -----------------------------------------------------------------------------------
+    # --- internal helpers -------------------------------------------------------------------------
 
     def connection_of(self, token: int) -> int:
-        """Return the number of a call's connection, or 0 if the call has ended."""
+        """Return the connection number for a call, or 0 if the call has ended."""
         found = self._find(token)
         return 0 if found is None else found[0].number
 
@@ -391,7 +395,7 @@ class HttpTransport:
         return True
 
     def _tell_room(self, connection: HttpConnection) -> None:
-        """Emit `Writable` for a call that got FULL and now has room."""
+        """Emit `Writable` if a call previously received FULL and its queue now has space."""
         exchange = connection.exchange
         has_room = connection.queued_bytes <= self.options.queue_bytes_max
         if exchange is not None and exchange.wants_room and has_room:
@@ -399,7 +403,7 @@ class HttpTransport:
             self._shared.events.append(Writable(exchange.token))
 
     def _shed(self) -> None:
-        """Close the connection with the most queued bytes, until the total is within the limit."""
+        """Close the connections with the most queued output until the total is within the limit."""
         while self._shared.queued_bytes > self.options.process_queue_bytes_max:
             largest = max(self._connections.values(), key=lambda each: each.queued_bytes)
             lose(largest)

@@ -18,7 +18,7 @@ _KEY_BYTES: Final = 16
 
 
 def is_upgrade(request: Request) -> bool:
-    """Whether a request asks for a WebSocket."""
+    """Return whether a request is a WebSocket upgrade request."""
     connection = {each.strip().lower() for each in request.header("connection").split(",")}
     return (
         request.method == "GET"
@@ -28,7 +28,7 @@ def is_upgrade(request: Request) -> bool:
 
 
 def refusal(request: Request) -> HttpAnswer | None:
-    """Return why an upgrade is refused, or None if it is accepted."""
+    """Return the error response for an invalid upgrade request, or None if the request is valid."""
     if request.header("sec-websocket-version") != _VERSION:
         text = f"websocket: only version {_VERSION} is supported\n"
         return text_error(426, text, (("Sec-WebSocket-Version", _VERSION),))
@@ -37,14 +37,16 @@ def refusal(request: Request) -> HttpAnswer | None:
     except (binascii.Error, ValueError):
         key = b""
     if len(key) != _KEY_BYTES:
-        return text_error(400, "websocket: Sec-WebSocket-Key is not 16 bytes in base64\n")
+        return text_error(
+            400, "websocket: Sec-WebSocket-Key must be a base64-encoded 16-byte value\n"
+        )
     return None
 
 
 def accept_key(request: Request) -> str:
     """Return the Sec-WebSocket-Accept value, which proves to the client that its key was read."""
     key = request.header("sec-websocket-key").encode("latin-1")
-    # The protocol demands this digest; nothing depends on its strength.
+    # The protocol requires SHA-1, but does not rely on it for security.
     digest = hashlib.sha1(key + _GUID, usedforsecurity=False).digest()
     return base64.b64encode(digest).decode("ascii")
 
@@ -52,7 +54,7 @@ def accept_key(request: Request) -> str:
 def bearer_of(request: Request) -> str:
     """Return the auth token from ``Sec-WebSocket-Protocol: Bearer, <token>``, or "" if there is none.
 
-    This is the only header that a browser lets a page set on a WebSocket.
+    ``Sec-WebSocket-Protocol`` is the only header that browsers let a page set on a WebSocket request.
     """
     protocol, _, token = request.header("sec-websocket-protocol").partition(",")
     return token.strip() if protocol.strip() == "Bearer" else ""

@@ -1,4 +1,4 @@
-"""Writes HTTP responses, either whole, as a stream of JSON lines, or in parts for large lists."""
+"""Writes HTTP responses: all at once, as a stream of JSON lines, or incrementally for large lists."""
 
 from __future__ import annotations
 
@@ -21,12 +21,12 @@ from zetcd.gateway.transport.http.json_writer import STEP_BYTES, JsonWriter
 JSON: Final = "application/json"
 TEXT: Final = "text/plain; charset=utf-8"
 NO_SNIFF: Final = (("X-Content-Type-Options", "nosniff"),)
-#: Go's escapes for HTML's special characters.
+#: The escape sequences that Go uses for special characters in HTML.
 _HTML: Final = str.maketrans({"&": "&amp;", "<": "&lt;", ">": "&gt;", '"': "&#34;", "'": "&#39;"})
-#: A message up to this size is translated completely and then sent as one body, chunk or frame, because some
-#: clients assume that each chunk of a watch is one response.
+#: Messages up to this size are translated in full and then sent as a single body, chunk or frame, because some clients
+#: assume that each chunk of a watch stream contains exactly one response.
 _WHOLE_BYTES_MAX: Final = 16 * 1024 * 1024
-#: The limit on the total size of the messages that are being translated in memory.
+#: Maximum total size of the messages that are being translated in memory.
 _COLLECTING_BYTES_MAX: Final = 32 * 1024 * 1024
 #: Messages up to this size are exempt from `_COLLECTING_BYTES_MAX`.
 _SMALL_BYTES_MAX: Final = 256 * 1024
@@ -59,7 +59,7 @@ def text_error(status: int, text: str, headers: tuple[tuple[str, str], ...] = ()
 
 
 def redirect(request: Request, location: str) -> HttpAnswer:
-    """Return a redirect, as Go's ``http.Redirect`` writes it.
+    """Return a redirect response in the same format as Go's ``http.Redirect``.
 
     Status 307 makes the client resend the same method and body to the new location.
     """
@@ -77,7 +77,7 @@ def call_error(status: GrpcStatus, http: int = 0) -> HttpAnswer:
 
 def begin_answer(connection: HttpConnection, exchange: Exchange, answer: HttpAnswer) -> None:
     """Send the response headers, which also determine how the body is framed."""
-    assert connection.frames is None, "a WebSocket has only frames"
+    assert connection.frames is None, "cannot send HTTP headers after a WebSocket upgrade"
     exchange.has_begun = True
     kind = (("Content-Type", answer.content_type),) if answer.content_type else ()
     headers = [*kind, *exchange.cors, *answer.headers]
@@ -100,7 +100,7 @@ def respond(connection: HttpConnection, exchange: Exchange, answer: HttpAnswer) 
 
 
 def end_answer(connection: HttpConnection, exchange: Exchange) -> None:
-    """End the response, then either prepare for the next request or close the connection."""
+    """Finish the response, then either prepare for the next request or close the connection."""
     if connection.frames is not None:
         leave(connection, exchange, NORMAL)
         return
@@ -119,27 +119,30 @@ def end_answer(connection: HttpConnection, exchange: Exchange) -> None:
 
 
 def linger(connection: HttpConnection) -> None:
-    """Close after a short delay, because closing while the client is still sending could lose the response."""
+    """Close the connection after a short delay.
+
+    Closing it while the client is still sending could cause the response to be lost.
+    """
     connection.since = connection.shared.now
     connection.is_lingering = True
     connection.set_timer()
 
 
 def leave(connection: HttpConnection, exchange: Exchange, code: int, reason: str = "") -> None:
-    """Send a WebSocket CLOSE frame, and close the connection shortly unless the client closes it first."""
+    """Send a WebSocket CLOSE frame, then close the connection after a short delay if the client has not done so."""
     connection.write(close_frame(code, reason))
     forget(connection, exchange)
     linger(connection)
 
 
 def abort(connection: HttpConnection, exchange: Exchange) -> None:
-    """Close the connection in mid-response, so that the client sees that the response is incomplete."""
+    """Close the connection in the middle of a response, so that the client can tell that it is incomplete."""
     forget(connection, exchange)
     connection.close()
 
 
 def forget(connection: HttpConnection, exchange: Exchange) -> None:
-    """Release an exchange's token."""
+    """Release the call token associated with a request."""
     shared = connection.shared
     shared.open.pop(exchange.token, None)
     drop_body(connection, exchange)
@@ -149,7 +152,7 @@ def forget(connection: HttpConnection, exchange: Exchange) -> None:
 
 
 def drop_body(connection: HttpConnection, exchange: Exchange) -> None:
-    """Discard the received part of a request's body."""
+    """Discard any buffered request body data."""
     connection.shared.body_bytes -= exchange.kept_bytes
     exchange.body.clear()
     if exchange.splitter is not None:
@@ -160,7 +163,7 @@ def drop_body(connection: HttpConnection, exchange: Exchange) -> None:
 
 
 def count_end(exchange: Exchange, code: Code) -> None:
-    """Count the end of a call."""
+    """Record the completion of a call in the metrics."""
     if exchange.binding is not None:
         exchange.binding.method.metrics.end(code, exchange.began_at)
 
@@ -212,7 +215,7 @@ def _write_line(connection: HttpConnection, text: bytes) -> None:
 
 
 def finish_call(connection: HttpConnection, exchange: Exchange, status: GrpcStatus) -> None:
-    """End a call."""
+    """Finish a call with the given status."""
     binding = exchange.binding
     assert binding is not None
     count_end(exchange, status.code)
@@ -234,11 +237,11 @@ def finish_call(connection: HttpConnection, exchange: Exchange, status: GrpcStat
         respond(connection, exchange, call_error(status))
 
 
-# --- messages that take several steps ----------------------------------------------------------------
+# --- incrementally translated messages ---------------------------------------------------------------
 
 
 def answer_in_steps(connection: HttpConnection, exchange: Exchange, message: bytes) -> Job:
-    """Translate and send a call's single response message, in steps."""
+    """Incrementally translate and send a call's single response message."""
     assert exchange.binding is not None
     if exchange.binding.method.server_streams:
         yield from line_in_steps(connection, exchange, message)
@@ -254,7 +257,7 @@ def answer_in_steps(connection: HttpConnection, exchange: Exchange, message: byt
 
 
 def line_in_steps(connection: HttpConnection, exchange: Exchange, message: bytes) -> Job:
-    """Translate and send one message of a streaming response, in steps."""
+    """Incrementally translate and send one message of a streaming response."""
     assert exchange.binding is not None
     opening = b'{"result":{'
     if len(message) <= _WHOLE_BYTES_MAX:
@@ -277,7 +280,7 @@ def line_in_steps(connection: HttpConnection, exchange: Exchange, message: bytes
 def _collect(
     connection: HttpConnection, exchange: Exchange, message: bytes, chunks: list[bytes]
 ) -> Job:
-    """Append the JSON of a message to ``chunks``, once there is room for it."""
+    """Wait until enough memory is available, then translate a message to JSON and append it to ``chunks``."""
     assert exchange.binding is not None
     shared = connection.shared
     while len(message) > _SMALL_BYTES_MAX and shared.collecting_bytes > _COLLECTING_BYTES_MAX:
@@ -300,7 +303,7 @@ def _texts(writer: JsonWriter, part: bytes) -> Iterator[bytes]:
 
 
 def begin_parts(connection: HttpConnection, exchange: Exchange, length: int) -> None:
-    """Begin a unary response whose protobuf bytes are supplied in parts."""
+    """Start a unary response whose protobuf encoding will be supplied in parts."""
     assert exchange.binding is not None
     exchange.part_left = length
     exchange.writer = JsonWriter(exchange.binding.response, length)
@@ -309,9 +312,9 @@ def begin_parts(connection: HttpConnection, exchange: Exchange, length: int) -> 
 
 
 def part_in_steps(connection: HttpConnection, exchange: Exchange, part: bytes) -> Job:
-    """Send the next bytes of the message that was begun."""
+    """Translate and send the next part of the current message."""
     assert exchange.writer is not None
-    assert len(part) <= exchange.part_left, "more parts than were announced"
+    assert len(part) <= exchange.part_left, "the message exceeds its declared length"
     for text in _texts(exchange.writer, part):
         if text:
             _write_chunk(connection, text)
@@ -333,23 +336,23 @@ def _finish_parts(connection: HttpConnection, exchange: Exchange, *, is_good: bo
         end_answer(connection, exchange)
 
 
-# --- errors of calls: status and body as grpc-gateway's -------------------------------------------
+# --- call errors, with the same status and body as in grpc-gateway --------------------------------
 
 
 def http_status(code: Code) -> int:
-    """Return the HTTP status of an error response."""
+    """Return the HTTP status that corresponds to a gRPC status code."""
     return _STATUSES[code]
 
 
 def error_body(status: GrpcStatus) -> bytes:
     """Return the body of an error response."""
-    # etcd used the `error` field up to 3.5. Both forms are sent, and each client reads the one that it knows.
+    # etcd 3.5 and earlier used the `error` field. Send the text in both fields to support old and new clients.
     text, code = status.message, int(status.code)
     hint = {"hint": status.hint} if status.hint else {}
     return msgspec.json.encode({"error": text, "code": code, "message": text, **hint})
 
 
 def stream_error(status: GrpcStatus) -> bytes:
-    """Return the line that ends a stream with an error."""
+    """Return the final line of a stream that has failed."""
     fields = {"code": int(status.code), "message": status.message}
     return msgspec.json.encode({"error": fields})
