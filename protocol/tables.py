@@ -1,6 +1,6 @@
-"""Writes the tables of docs/protocol.md and docs/protocol-bodies.md from schema.json.
+"""Generates the tables in docs/protocol.md and docs/protocol-bodies.md from schema.json.
 
-It replaces the tables of frame types, requests and errors, and the section of each message and enumeration.
+The script replaces the frame type, request and error tables, as well as the section for each message and enumeration.
 """
 
 from __future__ import annotations
@@ -17,7 +17,7 @@ FILE: Final = Path(__file__).parents[1] / "docs" / "protocol.md"
 BODIES_FILE: Final = FILE.with_name("protocol-bodies.md")
 _MESSAGES: Final = SCHEMA["messages"]
 _SECTION: Final = re.compile(r"^#### (\w+)\n.*?(?=^#{2,4} |\Z)", re.MULTILINE | re.DOTALL)
-#: What may name a numbered heading: "6.2", "see 12", "error catalogue".
+#: Matches text that may refer to a numbered heading, such as "6.2", "see 12" or "error catalogue".
 _REFERENCE: Final = re.compile(
     r"(?<=[ (])\d+\.\d+\b(?!\.\d)|(?<=see )\d+|error catalogue|Retry class"
 )
@@ -26,7 +26,7 @@ Rows = Iterable[tuple[object, ...]]
 
 
 def text() -> str:
-    """Return the specification with the tables that the schema gives."""
+    """Return the text of the specification, with its tables regenerated from the schema."""
     document = FILE.read_text()
     frames = _table("type | name | sent by | request id | body", _frames())
     for table in (
@@ -40,7 +40,7 @@ def text() -> str:
 
 
 def bodies_text() -> str:
-    """Return the page of the bodies, with a section for each message and enumeration."""
+    """Return the text of the message bodies page, with a section for each message and enumeration."""
     document = BODIES_FILE.read_text()
     unplaced = {*_MESSAGES, *SCHEMA["enums"]} ^ set(_SECTION.findall(document))
     assert not unplaced, f"each needs a heading and an entry in the schema: {sorted(unplaced)}"
@@ -49,7 +49,7 @@ def bodies_text() -> str:
 
 
 def _linked(words: str, page: Path) -> str:
-    """Return ``words`` with each reference to a heading as a link from ``page``."""
+    """Convert each heading reference in ``words`` to a link relative to ``page``."""
     links = _links(page)
     return _REFERENCE.sub(lambda found: links.get(found[0], found[0]), words)
 

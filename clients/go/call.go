@@ -9,31 +9,31 @@ import (
 )
 
 const (
-	// Pause before a request that was refused is sent again. It doubles with each attempt.
+	// retryPause is the initial delay before retrying a rejected request. The delay doubles with each attempt.
 	retryPause    = 10 * time.Millisecond
 	retryPauseMax = 500 * time.Millisecond
-	// Times that one request may cause a log-in.
+	// loginsMax is the maximum number of logins that a single request can trigger.
 	loginsMax = 3
 )
 
 var errResponseTooLarge = &Error{Code: codeResourceExhausted, Text: "zetcd: the answer is larger than ResponseBytesMax", retry: RetryNever}
 
-// call is one request, from its first attempt to its end.
+// call holds the state of one request across all of its attempts.
 type call struct {
 	body          []byte
 	isRepeatable  bool
 	waitsForFence bool
-	// answers gets one element for each attempt that was sent.
+	// answers receives one result for each attempt that was sent.
 	answers chan answer
 
-	// Of the newest attempt; Client.mu guards them.
+	// The following fields describe the latest attempt and are guarded by Client.mu.
 	id        uint64
 	sentAt    time.Time
 	parts     [][]byte
 	partBytes int
 }
 
-// answer is what became of an attempt. One field is set.
+// answer is the result of one attempt. Exactly one field is set.
 type answer struct {
 	body    []byte // of RES
 	refusal *Error // of ERR
@@ -49,7 +49,7 @@ func (a *call) addPart(body []byte, bytesMax int) bool {
 	return a.partBytes <= bytesMax
 }
 
-// call sends a request until it has its response, or an error that counts.
+// call sends a request and retries it until it succeeds or can no longer be retried.
 func (c *Client) call(ctx context.Context, request question, response Message) error {
 	ctx, cancel := c.limited(ctx)
 	defer cancel()
@@ -97,7 +97,7 @@ func (c *Client) call(ctx context.Context, request question, response Message) e
 			return err
 		}
 		last = err
-		// The next session may serve at once. Who loses one after the other gets a pause too.
+		// Retry immediately after the first lost session, since the next one may work. Back off after repeated losses.
 		isFirstLoss := errors.Is(err, errLost) && attempt < 2
 		if !isFirstLoss && !pauseBefore(ctx, backoff(retryPause, retryPauseMax, attempt)) {
 			return err
@@ -105,7 +105,7 @@ func (c *Client) call(ctx context.Context, request question, response Message) e
 	}
 }
 
-// expired returns the error of a request whose context has ended, or is about to.
+// expired returns the error for a request whose context is done or about to expire.
 func expired(ctx context.Context, retry Retry, detail string) *Error {
 	cause := ctx.Err()
 	if cause == nil {
@@ -114,7 +114,7 @@ func expired(ctx context.Context, retry Retry, detail string) *Error {
 	return failure(cause, codeDeadlineExceeded, retry, detail)
 }
 
-// because returns err with the reason of an earlier attempt, if there was one.
+// because annotates err with the error from an earlier attempt, if any.
 func because(err, last error) error {
 	var e *Error
 	if last == nil || !errors.As(err, &e) || errors.Is(err, last) {
@@ -125,7 +125,8 @@ func because(err, last error) error {
 	return &found
 }
 
-// pauseBefore waits if there is time left for an attempt after it.
+// pauseBefore sleeps before a retry, unless that would leave no time for another attempt. It reports whether to
+// retry.
 func pauseBefore(ctx context.Context, pause time.Duration) bool {
 	if deadline, ok := ctx.Deadline(); ok && time.Until(deadline) <= pause {
 		return false
@@ -135,15 +136,15 @@ func pauseBefore(ctx context.Context, pause time.Duration) bool {
 }
 
 var (
-	// errNotSent means that the session ended before the member read the request, or that a fence is pending.
+	// errNotSent indicates that the session closed before the member read the request, or that a fence is pending.
 	errNotSent = errors.New("not sent")
-	// errLost means that the session ended before the answer came.
+	// errLost indicates that the session closed before the response arrived.
 	errLost = errors.New("the session ended before the answer")
 )
 
-// roundTrip sends a request once, and decodes its response.
+// roundTrip sends a request once and decodes the response.
 //
-// An error's retry class is that of this request: nothing that a read fails with is ambiguous.
+// The retry class of a returned error is adjusted for the request, so a failed read is never reported as ambiguous.
 func (s *session) roundTrip(ctx context.Context, a *call, response Message) error {
 	if err := s.send(ctx, a); err != nil {
 		return err
@@ -179,7 +180,8 @@ func (s *session) roundTrip(ctx context.Context, a *call, response Message) erro
 	return nil
 }
 
-// failed returns err as it concerns this request: what changes nothing has no unknown outcome.
+// failed adjusts the retry class of err for this request. An idempotent request is safe to retry even if its outcome
+// is unknown.
 func (a *call) failed(err *Error) error {
 	if err.retry == RetryUnknown && a.isRepeatable {
 		err.retry = RetrySafe
@@ -194,7 +196,7 @@ func (a *call) refused(refusal *Error) error {
 	return a.failed(refusal.like(refusal.Detail, refusal.retry))
 }
 
-// decode puts the parts of a large answer together.
+// decode decodes a response, reassembling it if it arrived in several parts.
 func (a *call) decode(body []byte, response Message) error {
 	whole, isRange := response.(*RangeResponse)
 	if isRange {
@@ -215,7 +217,7 @@ func (a *call) decode(body []byte, response Message) error {
 	return nil
 }
 
-// send gives a request to the writer once the member takes another one.
+// send waits until the member can accept another request, then queues the request for the writer.
 func (s *session) send(ctx context.Context, a *call) error {
 	select {
 	case s.slots <- struct{}{}:
@@ -266,13 +268,13 @@ func (s *session) send(ctx context.Context, a *call) error {
 	if !a.isRepeatable {
 		s.mutations++
 	}
-	// Rounded up: 0 would mean that there is no deadline.
+	// Round up, because 0 would mean no deadline.
 	ms := min((remaining+time.Millisecond-1)/time.Millisecond, maxDeadlineMS)
 	s.appendFrame(frameHeader{frameReq, a.id, uint32(ms)}, a.body)
 	return nil
 }
 
-// cancel forgets a request whose context has ended. It returns false if the answer has come.
+// cancel abandons a request whose context is done. It returns false if the response has already arrived.
 func (s *session) cancel(a *call, isOverdue bool) bool {
 	s.client.mu.Lock()
 	defer s.client.mu.Unlock()
@@ -293,7 +295,7 @@ func (s *session) cancel(a *call, isOverdue bool) bool {
 	return true
 }
 
-// onlyReads says whether a transaction changes nothing.
+// onlyReads reports whether the transaction is read-only.
 func (m *TxnRequest) onlyReads() bool {
 	for _, branch := range [][]Operation{m.Success, m.Failure} {
 		for _, each := range branch {
@@ -307,20 +309,21 @@ func (m *TxnRequest) onlyReads() bool {
 
 // --- logging in ---
 
-// isAboutLogin says whether a request was refused because of who sent it, or of an old token.
+// isAboutLogin reports whether a request was rejected because the client is not logged in or its token is stale.
 func isAboutLogin(err error) bool {
 	return errors.Is(err, ErrInvalidAuthToken) || errors.Is(err, ErrAuthOldRevision) || errors.Is(err, ErrUserEmpty)
 }
 
-// canFix says whether this client would not be refused so after it has logged in.
+// canFix reports whether this client can resolve err by logging in.
 func (c *Client) canFix(err error) bool {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	// With a token, it is the name in the request that is empty.
+	// If the client has a token, ErrUserEmpty refers to a user name in the request, so logging in would not help.
 	return c.config.Username != "" && (c.token == "" || !errors.Is(err, ErrUserEmpty))
 }
 
-// adoptLogin keeps a log-in that the program has made itself, for later sessions and tokens.
+// adoptLogin saves the credentials from an explicit login by the application, for use in later sessions and token
+// refreshes.
 func (c *Client) adoptLogin(request question, response Message) {
 	if login, ok := request.(*AuthenticateRequest); ok {
 		c.mu.Lock()
@@ -330,7 +333,7 @@ func (c *Client) adoptLogin(request question, response Message) {
 	}
 }
 
-// logIn makes the session the user's, unless that happened since request after was sent.
+// logIn authenticates the session, unless it has already logged in since the request with the given ID was sent.
 func (s *session) logIn(ctx context.Context, after uint64) error {
 	select {
 	case s.loggingIn <- struct{}{}:
@@ -351,7 +354,7 @@ func (s *session) logIn(ctx context.Context, after uint64) error {
 	a := &call{answers: make(chan answer, 1), body: appendMessage(nil, request), isRepeatable: true}
 	var response AuthenticateResponse
 	err := s.roundTrip(ctx, a, &response)
-	// Where authentication is off, or unknown, everybody is served.
+	// If authentication is disabled or unsupported, no login is required.
 	if errors.Is(err, ErrAuthNotEnabled) || errors.Is(err, ErrNotCapable) || errors.Is(err, ErrNotImplementedYet) {
 		err = nil
 	}

@@ -6,35 +6,37 @@ import (
 	"time"
 )
 
-// sweepInterval is how often a key is checked that a late request may create.
+// sweepInterval is the interval between checks for a key that a delayed request may still create.
 const sweepInterval = 2 * time.Second
 
-// claim is the one key that a lease has for a name. One attempt or one clean-up uses it at a time.
-// Lease.mu guards it.
+// claim tracks the single key that a lease uses for a given lock name. Only one lock attempt or cleanup may use the
+// key at a time. A claim is guarded by Lease.mu.
 //
-// The rules are those of section 15.5 of the protocol.
+// See section 15.5 of the protocol specification for the rules.
 type claim struct {
 	lease *Lease
 	key   string
 
 	isUsed  bool     // an attempt waits for the name, or owns it
 	cleanup *cleanup // nil = none is running
-	// isInDoubt says that a request to create the key had no certain answer.
+	// isInDoubt is true if a request to create the key had an unknown outcome.
 	isInDoubt bool
-	// missedFences is the client's count from before that request. While it stays, the request was fenced.
+	// missedFences is the client's missed-fence count at the time the key creation request was sent. If the count is
+	// unchanged, the request was fenced.
 	missedFences int
 	sweep        *time.Timer
 }
 
-// cleanup is the deletion of a claim's key. It continues in the background while the lease lives.
+// cleanup tracks the deletion of a claim's key. The deletion is retried in the background while the lease is alive.
 type cleanup struct {
-	// done is closed when the key is gone.
+	// done is closed once the key has been deleted.
 	done chan struct{}
-	// refused gets the errors that a repetition will not fix soon.
+	// refused receives errors that retrying is unlikely to resolve soon.
 	refused chan error
 }
 
-// claim reserves the lease's key for a name. It waits for a clean-up, and not for another attempt.
+// claim reserves the lease's key for a lock name. It waits for a pending cleanup, but fails if another attempt is
+// using the key.
 func (l *Lease) claim(ctx context.Context, name string) (*claim, error) {
 	key := fmt.Sprintf("%s/%x", name, l.ID)
 	l.mu.Lock()
@@ -76,14 +78,15 @@ func (k *claim) use() {
 	}
 }
 
-// doubt notes that a request may create the key at any later time.
+// doubt records that a delayed request may still create the key at any time.
 func (k *claim) doubt() {
 	k.lease.mu.Lock()
 	defer k.lease.mu.Unlock()
 	k.isInDoubt = true
 }
 
-// leave ends an attempt, and begins to delete its key. Token is the key's create revision; 0 = unknown.
+// leave finishes a lock attempt and starts deleting its key. The token is the key's create revision, or 0 if
+// unknown.
 func (k *claim) leave(token int64) *cleanup {
 	work := &cleanup{done: make(chan struct{}), refused: make(chan error, 1)}
 	k.isUsed, k.cleanup = false, work
@@ -109,14 +112,14 @@ func (k *claim) clean(work *cleanup, token int64) {
 	}
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	// The clean-up has waited for every pending fence.
+	// The cleanup has waited for all pending fences, so the count of missed fences is up to date.
 	k.isInDoubt = k.isInDoubt && l.client.missedFences() != k.missedFences
 	k.rest()
 	close(work.done)
 }
 
-// remove deletes the key if it has this create revision, which it finds out first if that is 0. The
-// condition makes the request harmless if it is executed late.
+// remove deletes the key if its create revision equals *token. If *token is 0, it looks up the revision first.
+// Because the deletion is conditional, it is harmless if it is executed late.
 func (k *claim) remove(ctx context.Context, token *int64) error {
 	c := k.lease.client
 	if *token == 0 {
@@ -130,7 +133,8 @@ func (k *claim) remove(ctx context.Context, token *int64) error {
 	return err
 }
 
-// rest frees a claim whose key is gone. If a late request may create the key again, it is checked from time to time.
+// rest releases a claim whose key has been deleted. If a delayed request could recreate the key, it schedules
+// periodic checks.
 func (k *claim) rest() {
 	l := k.lease
 	k.isUsed, k.cleanup = false, nil

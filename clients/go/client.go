@@ -15,7 +15,7 @@ import (
 	"zetcd/internal/zmtp"
 )
 
-// DefaultEndpoint is where a member listens for this protocol if nothing else is configured.
+// DefaultEndpoint is the default address on which a member listens for native protocol clients.
 const DefaultEndpoint = "tcp://127.0.0.1:2382"
 
 const (
@@ -25,44 +25,48 @@ const (
 	defaultResponseBytesMax = 1 << 30
 )
 
-// Security encrypts connections. Package zetcd/curve has one.
+// Security is a mechanism for encrypting connections. Package zetcd/curve provides an implementation.
 type Security = zmtp.Mechanism
 
-// Config says how a client behaves. Its zero value is a client of [DefaultEndpoint].
+// Config configures a client. The zero value connects to [DefaultEndpoint].
 type Config struct {
-	// Endpoints are the native URLs of members, tcp://host:port or host:port. They are tried in this
-	// order, round and round.
+	// Endpoints lists the members' native URLs, as tcp://host:port or host:port. They are tried in round-robin order,
+	// starting with the first.
 	Endpoints []string
-	// Timeout is how long a call may take whose context has no deadline, all attempts together. 0 = 5 s.
+	// Timeout limits the total duration of a call, including retries, if its context has no deadline. If zero, it
+	// defaults to 5 seconds.
 	Timeout time.Duration
-	// ConnectTimeout is how long one member has to accept a session before the next one is tried. 0 = 2 s.
+	// ConnectTimeout is how long to wait for a member to accept a session before trying the next member. If zero, it
+	// defaults to 2 seconds.
 	ConnectTimeout time.Duration
-	// Username and Password log in; the client does so again whenever the member asks for it.
+	// Username and Password are the login credentials. The client logs in again whenever the member requires it.
 	Username, Password string
-	// Security encrypts the connections; nil = unencrypted.
+	// Security is the mechanism used to encrypt connections. If nil, connections are not encrypted.
 	Security Security
-	// Name is what the client calls itself in the members' logs.
+	// Name identifies this client in the members' logs.
 	Name string
-	// ResponseBytesMax limits what one answer, or the events of one revision, may cost in memory. 0 = 1 GiB.
+	// ResponseBytesMax limits the memory used by a single response or by the events of a single revision. If zero, it
+	// defaults to 1 GiB.
 	ResponseBytesMax int
-	// Logger gets what happens in the background: sessions, fences, lost leases. It must not call the client.
+	// Logger receives background events about sessions, fences and lost leases. It must not call the client.
 	// nil = nothing is logged.
 	Logger *slog.Logger
 }
 
-// Client talks to one member at a time, and goes on with another one when that is gone.
+// Client is a zetcd client. It communicates with one member at a time, and fails over if that member becomes
+// unavailable.
 //
-// It connects when it is used. Its methods may be called from many goroutines at once.
+// A Client connects on first use and is safe for concurrent use by multiple goroutines.
 type Client struct {
 	config Config
-	// current is session, for those who only want to send.
+	// current mirrors session, so that senders can read it without holding mu.
 	current atomic.Pointer[session]
-	// life ends with Close.
+	// This context is canceled by Close.
 	life    context.Context
 	end     context.CancelFunc
 	workers sync.WaitGroup
 
-	// mu guards everything below, and the sessions and watches.
+	// mu guards the fields below, as well as the state of all sessions and watches.
 	mu      sync.Mutex
 	session *session // nil = there is none that serves
 	dialer  dialer
@@ -74,7 +78,7 @@ type Client struct {
 	closed  bool
 }
 
-// New returns a client. It fails only if the configuration can never work.
+// New creates a client. It returns an error only if the configuration is invalid.
 func New(config Config) (*Client, error) {
 	endpoints, err := parseEndpoints(config.Endpoints)
 	if err != nil {
@@ -100,7 +104,7 @@ func setDefault[T comparable](v *T, value T) {
 	}
 }
 
-// parseEndpoints returns host:port of each endpoint, each once.
+// parseEndpoints converts the endpoints to host:port form and removes duplicates.
 func parseEndpoints(endpoints []string) ([]string, error) {
 	if len(endpoints) == 0 {
 		endpoints = []string{DefaultEndpoint}
@@ -126,7 +130,8 @@ func parseEndpoints(endpoints []string) ([]string, error) {
 	return found, nil
 }
 
-// Close ends the session, all calls and all watches. Writes that are not fenced by then may still happen.
+// Close closes the session and cancels all calls and watches. Writes that have not been fenced yet may still be
+// applied.
 func (c *Client) Close() error {
 	c.mu.Lock()
 	if !c.closed {
@@ -146,7 +151,7 @@ func (c *Client) Close() error {
 	return nil
 }
 
-// spawn runs work in the background, unless the client is closed. Close waits for it.
+// spawn runs work in a new goroutine, unless the client is closed. Close waits for the goroutine to finish.
 func (c *Client) spawn(work func()) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -155,7 +160,7 @@ func (c *Client) spawn(work func()) {
 	}
 }
 
-// limited returns ctx with the client's timeout, unless it has a deadline.
+// limited applies the client's timeout to ctx, unless ctx already has a deadline.
 func (c *Client) limited(ctx context.Context) (context.Context, context.CancelFunc) {
 	if _, ok := ctx.Deadline(); ok {
 		return ctx, func() {}
@@ -163,7 +168,7 @@ func (c *Client) limited(ctx context.Context) (context.Context, context.CancelFu
 	return context.WithTimeout(ctx, c.config.Timeout)
 }
 
-// Do sends any request of the protocol, and returns its response:
+// Do sends an arbitrary protocol request and returns the response. For example:
 //
 //	status, err := zetcd.Do(ctx, client, &zetcd.StatusRequest{})
 func Do[R Message](ctx context.Context, c *Client, request Request[R]) (R, error) {
@@ -175,13 +180,13 @@ func Do[R Message](ctx context.Context, c *Client, request Request[R]) (R, error
 	return response, nil
 }
 
-// A Request is a message that a member answers with an R.
+// A Request is a request message whose response has type R.
 type Request[R Message] interface {
 	question
 	response() R
 }
 
-// question is a request whose response does not matter.
+// question is the interface common to all requests, regardless of their response type.
 type question interface {
 	Message
 	isRepeatable() bool

@@ -8,35 +8,36 @@ import (
 	"github.com/tinylib/msgp/msgp"
 )
 
-// A Message is one of the protocol's messages; the types of this package are the only ones.
+// A Message is a native protocol message. Only types in this package can implement the interface.
 //
-// Every message names its fields once, in walk, and a coder writes or reads them in that order.
+// Each message lists its fields once, in its walk method, and a coder encodes or decodes them in that order.
 type Message interface {
 	layout() layout
 	walk(c *coder)
 }
 
-// layout says what the array of a message looks like. Fields that are required come first.
+// layout describes how a message is encoded as an array. Required fields come first.
 type layout struct {
 	tag      int64 // 0 = the message is only a part of others, and has none
 	required int
 	fields   int
 }
 
-// pointer lets generic functions make the messages that they read.
+// pointer is a type constraint that lets generic functions allocate the messages that they decode.
 type pointer[T any] interface {
 	*T
 	Message
 }
 
-// Messages nest no deeper than the servers allow transactions to. The limit keeps hostile input off the stack.
+// depthMax limits message nesting so that malicious input cannot exhaust the stack. Valid messages nest only as
+// deeply as the server's limit on nested transactions allows.
 const depthMax = 100
 
 var errTooDeep = errors.New("the body is nested too deep")
 
-// coder writes the fields of messages behind buf, or reads them from its beginning.
+// coder encodes message fields by appending them to buf, or decodes them from the front of buf.
 //
-// After an error it reads nothing more, so that callers look at err once, at the end.
+// Decoding stops at the first error, so callers only need to check err once, at the end.
 type coder struct {
 	buf     []byte
 	reading bool
@@ -45,14 +46,14 @@ type coder struct {
 	err     error
 }
 
-// appendMessage writes a message with all its fields.
+// appendMessage encodes all fields of m and appends the result to dst.
 func appendMessage(dst []byte, m Message) []byte {
 	c := coder{buf: dst}
 	c.message(m)
 	return c.buf
 }
 
-// decode reads a body, which is one message and nothing behind it. Byte fields of m share its memory.
+// decode decodes body, which must contain exactly one message. Byte slices in m share memory with body.
 func decode(body []byte, m Message) error {
 	c := coder{buf: body, reading: true, left: 1}
 	c.message(m)
@@ -171,7 +172,7 @@ func (c *coder) operand(v *Operand) {
 	}
 }
 
-// Operand is what a [Compare] compares with: Bytes for the target VALUE, Int for every other one.
+// Operand is the right-hand side of a [Compare]. Set Bytes if the target is VALUE, and Int for any other target.
 type Operand struct {
 	Int   int64
 	Bytes []byte // nil = Int counts
@@ -200,7 +201,7 @@ func optional[T any, P pointer[T]](c *coder, v **T) {
 	}
 }
 
-// tagged writes or reads a message that may be one of several types.
+// tagged encodes or decodes a message whose concrete type is identified by its tag.
 func tagged[T Message](c *coder, v *T) {
 	if !c.reading {
 		c.message(*v)
@@ -248,7 +249,7 @@ func list[T any](c *coder, v *[]T, element func(*coder, *T)) {
 
 func (c *coder) writeLength(length int) { c.buf = msgp.AppendArrayHeader(c.buf, uint32(length)) }
 
-// writeInt uses the unsigned forms from 0 on, as the protocol asks.
+// writeInt encodes an integer. Non-negative values use the unsigned formats, as the protocol requires.
 func (c *coder) writeInt(v int64) {
 	if v >= 0 {
 		c.buf = msgp.AppendUint64(c.buf, uint64(v))
@@ -257,7 +258,8 @@ func (c *coder) writeInt(v int64) {
 	}
 }
 
-// readLength returns the number of elements of the array that begins here. Each takes at least a byte.
+// readLength reads an array header and returns the element count. Every element occupies at least one byte, so a
+// count that exceeds the remaining input is an error.
 func (c *coder) readLength() int {
 	length := read(c, msgp.ReadArrayHeaderBytes)
 	if uint64(length) > uint64(len(c.buf)) {
@@ -286,7 +288,7 @@ func (c *coder) fail(err error) {
 	c.buf = nil
 }
 
-// next says whether the array that is being read has another element, and counts it.
+// next reports whether the array being decoded has another element and, if so, decrements the remaining count.
 func (c *coder) next() bool {
 	if !c.reading || c.left <= 0 || c.err != nil {
 		return false

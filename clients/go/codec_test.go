@@ -11,7 +11,7 @@ import (
 	"testing"
 )
 
-// vector is a frame of protocol/vectors and what it means.
+// vector is a test vector from protocol/vectors, consisting of a frame and its expected contents.
 type vector struct {
 	Name, Frame string
 	Header      struct {
@@ -94,7 +94,7 @@ func TestUnreadableFramesAreRefused(t *testing.T) {
 	}
 }
 
-// checkBody decodes a body, and compares it with what the vector says in JSON.
+// checkBody decodes a body and compares the result with the vector's expected JSON value.
 func checkBody(t *testing.T, meaning json.RawMessage, body []byte) Message {
 	t.Helper()
 	decoder := json.NewDecoder(bytes.NewReader(meaning))
@@ -122,7 +122,7 @@ func checkBody(t *testing.T, meaning json.RawMessage, body []byte) Message {
 	return found
 }
 
-// writeJSON writes a value of a vector as MessagePack.
+// writeJSON encodes a JSON value from a test vector as MessagePack.
 func writeJSON(c *coder, value any) {
 	switch value := value.(type) {
 	case nil:
@@ -179,7 +179,7 @@ func TestWhatCannotBeReadIsAnError(t *testing.T) {
 	}
 }
 
-// FuzzDecode looks for a body that crashes the client, or that changes when it is written and read again.
+// FuzzDecode searches for bodies that crash the client or that do not survive an encode and decode round trip.
 func FuzzDecode(f *testing.F) {
 	for _, file := range []string{"codec.json", "server.json"} {
 		for _, v := range readVectors(f, file, "vectors") {

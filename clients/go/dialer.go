@@ -12,23 +12,24 @@ import (
 )
 
 const (
-	// Pause after every member has failed once. It doubles with each further round.
+	// reconnectPause is the delay after every member has been tried without success. It doubles with each further
+	// round.
 	reconnectPause    = 50 * time.Millisecond
 	reconnectPauseMax = time.Second
-	// Clients of a member that stops come to the others within this time.
+	// goawaySpread is the interval over which clients spread their reconnects when their member shuts down.
 	goawaySpread = 100 * time.Millisecond
-	// A member may ask for any time. It gets at most this.
+	// goawayPauseMax caps the reconnect delay that a member can request.
 	goawayPauseMax = 10 * time.Second
 )
 
-// dialer decides which member comes next, and when. Client.mu guards it.
+// dialer decides which member to connect to next, and when. It is guarded by Client.mu.
 type dialer struct {
 	isRunning bool
-	// waiting counts the calls that need a session.
+	// waiting is the number of calls that are waiting for a session.
 	waiting int
-	// changed is closed, and made anew, when those calls should look again.
+	// changed is closed and replaced to wake the calls that are waiting for a session.
 	changed chan struct{}
-	// verdict is why all calls of an earlier moment failed; verdicts counts them.
+	// verdict is the latest error that caused all waiting calls to fail, and verdicts counts such errors.
 	verdict  error
 	verdicts int
 
@@ -37,11 +38,11 @@ type dialer struct {
 	notUntil time.Time
 	members  []memberState
 	lastErr  error
-	// hasServed says that there was a session, so endpoints and keys have been right.
+	// hasServed is true once a session has been established, which shows that the endpoints and keys were valid.
 	hasServed bool
 }
 
-// memberState is what a dialer knows about an endpoint.
+// memberState holds the dialer's state for one endpoint.
 type memberState struct {
 	notUntil time.Time // it asked to be left alone until then
 	refusal  error     // why it will never have this client
@@ -51,7 +52,7 @@ func newDialer(members int) dialer {
 	return dialer{changed: make(chan struct{}), members: make([]memberState, members)}
 }
 
-// next returns the member to try, and how long to wait before that.
+// next returns the next member to try and how long to wait before connecting.
 func (d *dialer) next(now time.Time) (int, time.Duration) {
 	chosen := d.position % len(d.members)
 	for i := range d.members {
@@ -72,7 +73,7 @@ func (d *dialer) next(now time.Time) (int, time.Duration) {
 	return chosen, pause
 }
 
-// failed notes that a connection could not be made, or has ended.
+// failed records that a connection attempt failed or that a connection was lost.
 func (d *dialer) failed(err error, moves bool) {
 	d.lastErr = err
 	d.failures++
@@ -87,13 +88,13 @@ func (d *dialer) forgetRefusals() {
 	}
 }
 
-// backoff returns a pause that doubles with each attempt, half of it random.
+// backoff returns a delay that doubles with each attempt. Half of the delay is random jitter.
 func backoff(first, longest time.Duration, attempts int) time.Duration {
 	pause := min(first<<min(attempts, 20), longest)
 	return pause/2 + rand.N(pause/2+1)
 }
 
-// ready returns the session that serves, and waits for one if there is none.
+// ready returns the active session, waiting for one to be established if necessary.
 func (c *Client) ready(ctx context.Context) (*session, error) {
 	if s := c.current.Load(); s != nil {
 		return s, nil
@@ -126,7 +127,7 @@ func (c *Client) ready(ctx context.Context) (*session, error) {
 	}
 }
 
-// notConnected returns the error of a call that found no session in time.
+// notConnected returns the error for a call that timed out while waiting for a session.
 func (c *Client) notConnected(cause error) error {
 	err := failure(ErrNotConnected, codeUnavailable, RetrySafe)
 	err.cause = errors.Join(ErrNotConnected, cause)
@@ -140,13 +141,14 @@ func (c *Client) notConnected(cause error) error {
 	return err
 }
 
-// wakeWaiting lets the calls look again that wait for a session.
+// wakeWaiting wakes all calls that are waiting for a session.
 func (c *Client) wakeWaiting() {
 	close(c.dialer.changed)
 	c.dialer.changed = make(chan struct{})
 }
 
-// failWaiting ends whatever waits for a session: no member will ever give it one.
+// failWaiting fails all calls and watches that are waiting for a session. It is used when no session can ever be
+// established.
 func (c *Client) failWaiting(err error) {
 	c.dialer.verdict = err
 	c.dialer.verdicts++
@@ -166,7 +168,7 @@ func (c *Client) connectIfWanted() {
 
 func (c *Client) isWanted() bool { return c.dialer.waiting > 0 || len(c.watches) > 0 }
 
-// connect tries one member after the other until there is a session, or nobody wants one any more.
+// connect tries each member in turn until a session is established or no longer needed.
 func (c *Client) connect() {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -195,7 +197,7 @@ func (c *Client) connect() {
 	}
 }
 
-// opened lets calls and watches use a new session.
+// opened makes a new session available to calls and watches.
 func (c *Client) opened(s *session) {
 	c.session = s
 	c.current.Store(s)
@@ -209,7 +211,8 @@ func (c *Client) opened(s *session) {
 	c.wakeWaiting()
 }
 
-// notOpened notes why a member gave no session. If none ever will, all calls fail, and it returns true.
+// notOpened records a failure to open a session with a member. If no member will ever accept the client, it fails
+// all waiting calls and returns true.
 func (c *Client) notOpened(member int, err error) bool {
 	c.dialer.failed(err, !errors.Is(err, ErrSessionExpired))
 	if !c.closed {
@@ -237,7 +240,7 @@ func (c *Client) notOpened(member int, err error) bool {
 	return true
 }
 
-// loginError says that the members do not accept the user.
+// loginError indicates that the cluster rejected the user's credentials.
 type loginError struct{ cause error }
 
 func (e *loginError) Error() string { return e.cause.Error() }

@@ -1,18 +1,19 @@
-// Package zetcd is a client of zetcd's native protocol.
+// Package zetcd implements a client for zetcd's native protocol.
 //
 //	client, err := zetcd.New(zetcd.Config{Endpoints: []string{"tcp://db1:2382", "tcp://db2:2382"}})
 //	_, err = client.Put(ctx, "greeting", "hello")
 //	found, err := client.Get(ctx, "greeting")
 //
-// A [Client] talks to one member, and goes on with the next one when that dies, hangs, stops or has no leader.
-// A [Watch] goes on with it: it loses no change and repeats none. A [Lease] is kept alive, and carries locks
-// and leaderships.
+// A [Client] communicates with one member at a time, and fails over to the next if that member crashes, hangs, shuts
+// down or has no leader. A [Watch] resumes after a failover without missing or duplicating events. A [Lease] is kept
+// alive automatically, and is used to acquire locks and to campaign in elections.
 //
 // # Errors
 //
-// Reads are repeated until the context of the call ends. A change is sent again only if the member says that it
-// did nothing. If nobody knows, the call fails, and [MayHaveHappened] says so: look before you make the change
-// again. The client fences such a write, so what you read then is final: see [Client.HasFence].
+// Reads are retried until the call's context is done. A write is retried only if the member reports that it had no
+// effect. If the outcome is unknown, the call returns an error for which [MayHaveHappened] is true, and you should
+// check whether the write was applied before retrying it. The client fences such writes, so the result of that check
+// is final. See [Client.HasFence].
 //
 //	if _, err := client.Put(ctx, key, value); zetcd.MayHaveHappened(err) {
 //		// The value may be there.
@@ -33,7 +34,7 @@
 //	errors              what callers are told
 //	messages, catalogue made from protocol/schema.json by "go generate"
 //
-// Package internal/zmtp is ZeroMQ's wire protocol, package curve its encryption.
+// Package internal/zmtp implements ZeroMQ's wire protocol, and package curve implements its encryption.
 package zetcd
 
 //go:generate go run ./internal/generate ../../protocol/schema.json

@@ -6,8 +6,8 @@ import (
 	"iter"
 )
 
-// Observe returns the key of an election's leader, now and whenever the leader or its value changes. It goes
-// on until ctx ends, and says so in the last pair.
+// Observe returns an iterator that yields the current leader's key, and yields again whenever the leader or its
+// value changes. Iteration continues until ctx is done, at which point the final pair contains the error.
 func (c *Client) Observe(ctx context.Context, name string) iter.Seq2[KeyValue, error] {
 	return func(yield func(KeyValue, error) bool) {
 		o := observer{client: c, yield: yield}
@@ -35,7 +35,7 @@ func (o *observer) say(kv KeyValue) {
 	}
 }
 
-// follow finds the leader, or waits for one, and returns when it has gone.
+// follow tracks the current leader until its key is deleted. If there is no leader, it waits for one to appear.
 func (o *observer) follow(ctx context.Context, name string) error {
 	found, err := Do(ctx, o.client, oldestOf(name))
 	if err != nil {
@@ -54,7 +54,7 @@ func (o *observer) follow(ctx context.Context, name string) error {
 	}, next)
 }
 
-// watch hands over events until goesOn says no, or the user wants no more.
+// watch passes each event to goesOn, until goesOn returns false or the caller stops iterating.
 func (o *observer) watch(ctx context.Context, key string, goesOn func(Event) bool, options ...WatchOption) error {
 	if o.isOver {
 		return nil

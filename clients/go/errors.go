@@ -7,19 +7,19 @@ import (
 	"zetcd/internal/zmtp"
 )
 
-// Retry says what the caller of a failed call may do.
+// Retry indicates whether a failed call may be retried.
 type Retry int64
 
 const (
-	// RetrySafe: nothing was changed, and the same call may succeed later.
+	// RetrySafe means that the call had no effect and may succeed if it is retried later.
 	RetrySafe Retry = 0
-	// RetryUnknown: the change may have happened. Look before you make it again.
+	// RetryUnknown means that the write may or may not have been applied. Check the outcome before retrying.
 	RetryUnknown Retry = 1
-	// RetryNever: nothing was changed, and the same call will fail again until something else changes.
+	// RetryNever means that the call had no effect and will keep failing until the cause is resolved.
 	RetryNever Retry = 2
 )
 
-// Codes of gRPC that errors of members have.
+// gRPC status codes used in the errors that members return.
 const (
 	codeInvalidArgument    = 3
 	codeDeadlineExceeded   = 4
@@ -28,20 +28,21 @@ const (
 	codeUnavailable        = 14
 )
 
-// Error is why a call failed. All errors of a [Client] are of this type.
+// Error describes a failed call. All errors returned by a [Client] have this type.
 //
-// errors.Is compares it with the catalogue, for example with [ErrCompacted], and with context.Canceled
-// and context.DeadlineExceeded.
+// Use errors.Is to match an Error against a predefined error such as [ErrCompacted], or against context.Canceled or
+// context.DeadlineExceeded.
 type Error struct {
-	// Number is that of the catalogue; 0 = the error is not in it.
+	// Number identifies the error in the protocol's error catalog. It is 0 for errors that are not in the catalog.
 	Number int64
-	// Code is a status code of gRPC, as etcd uses it.
+	// Code is the gRPC status code, following etcd's conventions.
 	Code int64
-	// Text is etcd's text where etcd has the error.
+	// Text is the error message. It matches etcd's message if etcd has an equivalent error.
 	Text string
-	// Detail is for people and logs, and may be empty.
+	// Detail provides additional human-readable context, for example for logging. It may be empty.
 	Detail string
-	// CompactRevision is the first revision that can still be watched, if that is why a watch ended.
+	// CompactRevision is set if a watch failed because of a compaction. It is the oldest revision that can still be
+	// watched.
 	CompactRevision int64
 
 	retry Retry
@@ -49,17 +50,19 @@ type Error struct {
 }
 
 var (
-	// ErrClosed means that the client or the watch was closed.
+	// ErrClosed is returned when the client or watch has been closed.
 	ErrClosed = errors.New("zetcd: closed")
-	// ErrNotConnected means that no member could be reached in time.
+	// ErrNotConnected is returned when no member could be reached before the deadline.
 	ErrNotConnected = errors.New("zetcd: not connected")
-	// ErrWrongPort comes with ErrNotConnected if an endpoint does not speak the native protocol.
+	// ErrWrongPort is reported together with ErrNotConnected when an endpoint does not speak the native protocol.
 	ErrWrongPort = zmtp.ErrWrongPort
-	// ErrKeysRefused comes with ErrNotConnected if the keys do not fit, or only one side encrypts.
+	// ErrKeysRefused is reported together with ErrNotConnected when the keys do not match, or when encryption is
+	// enabled on only one side.
 	ErrKeysRefused = zmtp.ErrKeysRefused
-	// ErrInUse means that the lease holds the name already, or waits for it.
+	// ErrInUse is returned when the same lease is already holding or waiting for the lock or leadership.
 	ErrInUse = errors.New("zetcd: this lease contends for the name already")
-	// ErrLeaseLost means that a lease has ended, or may have: what hung on it is not owned any more.
+	// ErrLeaseLost is returned when a lease is gone or may have expired. The caller no longer owns anything that was
+	// attached to the lease.
 	ErrLeaseLost = errors.New("zetcd: the lease has ended")
 )
 
@@ -70,45 +73,46 @@ func (e *Error) Error() string {
 	return e.Text + ": " + e.Detail
 }
 
-// Retry says whether the change may have happened, and whether the same call may succeed later.
+// Retry returns the retry class, which indicates whether the write may have been applied and whether a retry may
+// succeed.
 func (e *Error) Retry() Retry { return e.retry }
 
-// Is says whether target is the same error of the catalogue.
+// Is reports whether target has the same number as e in the protocol's error catalog.
 func (e *Error) Is(target error) bool {
 	other, ok := target.(*Error)
 	return ok && other.Number != 0 && other.Number == e.Number
 }
 
-// Unwrap returns what caused the error, if that is not a member's answer.
+// Unwrap returns the underlying cause, or nil if the error came from a member's response.
 func (e *Error) Unwrap() error { return e.cause }
 
-// MayHaveHappened says whether the change that failed with err may have been made all the same.
+// MayHaveHappened reports whether a write that failed with err may nevertheless have been applied.
 func MayHaveHappened(err error) bool {
 	var e *Error
 	return errors.As(err, &e) && e.retry == RetryUnknown
 }
 
-// CanRetry says whether nothing was changed, and the call that failed with err may succeed later.
+// CanRetry reports whether a call that failed with err had no effect and may succeed if it is retried later.
 func CanRetry(err error) bool {
 	var e *Error
 	return errors.As(err, &e) && e.retry == RetrySafe
 }
 
-// failure returns an error that no member has sent.
+// failure creates an error that originates in the client rather than on a member.
 func failure(cause error, code int64, retry Retry, details ...string) *Error {
 	return &Error{
 		Code: code, Text: cause.Error(), Detail: strings.Join(details, ": "), retry: retry, cause: cause,
 	}
 }
 
-// like returns an error of the catalogue with a detail.
+// like returns a copy of a predefined error with the given detail and retry class.
 func (e *Error) like(detail string, retry Retry) *Error {
 	found := *e
 	found.Detail, found.retry = detail, retry
 	return &found
 }
 
-// fromWire returns the error in the body of an ERR. Retry classes of the future are ambiguous.
+// fromWire decodes the body of an ERR frame. Unknown retry classes are treated as ambiguous.
 func fromWire(body []byte) (*Error, error) {
 	var fields errorBody
 	if err := decode(body, &fields); err != nil {

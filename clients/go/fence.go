@@ -6,41 +6,43 @@ import (
 	"errors"
 )
 
-// featureFence is that of clusters that can fence writes.
+// featureFence is the feature that a cluster advertises if it supports write fencing.
 const featureFence = "fence"
 
-// fences keeps the writes that a client has given up on from being executed later. Client.mu guards it.
+// fences prevents a client's abandoned writes from being applied later. It is guarded by Client.mu.
 //
-// The rules are those of section 15.6 of the protocol.
+// See section 15.6 of the protocol specification for the rules.
 type fences struct {
-	// pending has the fences without an answer, one for each session.
+	// pending holds the fence requests that have not been acknowledged yet, one per session.
 	pending []FenceRequest
-	// cleared is closed when none is pending any more; nil = there is none.
+	// cleared is closed when the last pending fence completes. It is nil if no fence is pending.
 	cleared chan struct{}
-	// isAvailable is what [Client.HasFence] returns.
+	// isAvailable is the value returned by [Client.HasFence].
 	isAvailable bool
-	// missed counts the times that abandoned writes could not be fenced.
+	// missed is the number of times that abandoned writes could not be fenced.
 	missed int
 }
 
-// HasFence says whether a write with an unknown outcome is fenced: it has happened before the client's next
-// write or linearizable read, or it never will. That needs zetcd 0.3.0 on every member.
+// HasFence reports whether writes with an unknown outcome are fenced. A fenced write is applied either before the
+// client's next write or linearizable read, or not at all. Fencing requires zetcd 0.3.0 or later on every member.
 //
-// It is false until the client has connected.
+// HasFence returns false until the client has connected.
 func (c *Client) HasFence() bool {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	return c.fences.isAvailable
 }
 
-// missedFences returns a number that rises whenever an abandoned write may still be executed.
+// missedFences returns a counter that increases whenever an abandoned write is left unfenced and may still be
+// applied.
 func (c *Client) missedFences() int {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	return c.fences.missed
 }
 
-// waitsForFence says whether a request could overtake an abandoned write, or miss it.
+// waitsForFence reports whether a request must wait for pending fences, because it could otherwise overtake an
+// abandoned write or fail to observe it.
 func waitsForFence(request question) bool {
 	switch request := request.(type) {
 	case *RangeRequest:
@@ -51,7 +53,8 @@ func waitsForFence(request question) bool {
 	return true
 }
 
-// abandon notes that a request of this session will get no certain answer. A write is fenced.
+// abandon records that a request in this session has an unknown outcome. If the request is a write, abandon fences
+// it.
 func (s *session) abandon(a *call) {
 	c, f := s.client, &s.client.fences
 	if a.isRepeatable {
@@ -74,7 +77,7 @@ func (s *session) abandon(a *call) {
 	}
 }
 
-// sendFences runs until no fence is pending.
+// sendFences sends the pending fence requests until none remain.
 func (c *Client) sendFences() {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -98,7 +101,7 @@ func (c *Client) sendFences() {
 	f.cleared = nil
 }
 
-// sendFence repeats a fence until a member has executed it or refuses it for good, or the client is closed.
+// sendFence retries a fence request until it succeeds, it is permanently rejected, or the client is closed.
 func (c *Client) sendFence(request *FenceRequest) error {
 	for attempt := 0; ; attempt++ {
 		_, err := Do(c.life, c, request)
@@ -110,7 +113,7 @@ func (c *Client) sendFence(request *FenceRequest) error {
 	}
 }
 
-// awaitFences waits until no fence is pending.
+// awaitFences blocks until all pending fences have completed.
 func (c *Client) awaitFences(ctx context.Context) error {
 	c.mu.Lock()
 	cleared := c.fences.cleared

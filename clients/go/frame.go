@@ -8,7 +8,7 @@ import (
 
 var errNoFrame = errors.New("a frame of the member is none of this protocol")
 
-// frameHeader is what every frame begins with. Flags are sent as 0 and ignored on receipt.
+// frameHeader is the header at the start of every frame. Flags are sent as 0 and ignored on receipt.
 type frameHeader struct {
 	kind       byte
 	requestID  uint64

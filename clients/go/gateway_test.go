@@ -10,10 +10,10 @@ import (
 	"zetcd/internal/zmtp"
 )
 
-// gateway is a member that does what a test says. It listens on this machine only.
+// gateway is a fake member whose behavior is scripted by the test. It listens only on the loopback interface.
 type gateway struct {
 	endpoint string
-	// handle gets every frame after HELLO; the message is nil if the frame has no body.
+	// handle is called for every frame after HELLO. The message is nil if the frame has no body.
 	handle func(p *peer, h frameHeader, m Message)
 	limits welcome
 
@@ -130,7 +130,7 @@ func startClient(t *testing.T, config Config, gateways ...*gateway) *Client {
 	return c
 }
 
-// eventually waits for a condition that nothing announces.
+// eventually polls until a condition is true. Use it when there is no event to wait on.
 func eventually(t *testing.T, isTrue func() bool) {
 	t.Helper()
 	for deadline := time.Now().Add(20 * time.Second); !isTrue(); time.Sleep(time.Millisecond) {

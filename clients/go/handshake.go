@@ -10,7 +10,7 @@ import (
 	"zetcd/internal/zmtp"
 )
 
-// open begins a session with a member, and logs in if that is needed.
+// open establishes a session with a member and logs in if necessary.
 func (c *Client) open(member int, token string) (*session, error) {
 	ctx, cancel := context.WithTimeout(c.life, c.config.ConnectTimeout)
 	defer cancel()
@@ -46,7 +46,7 @@ func (c *Client) open(member int, token string) (*session, error) {
 	return s, nil
 }
 
-// dial connects to a member, and shakes hands as ZeroMQ does.
+// dial connects to a member and performs the ZeroMQ handshake.
 func (c *Client) dial(ctx context.Context, address string) (*zmtp.Conn, error) {
 	if keys, ok := c.config.Security.(interface{ Reload() error }); ok {
 		if err := keys.Reload(); err != nil {
@@ -77,7 +77,8 @@ func (c *Client) dial(ctx context.Context, address string) (*zmtp.Conn, error) {
 	return nil, err
 }
 
-// notWelcome returns why there is no session at address. What a member itself says stays as it is.
+// notWelcome returns the error for a failed attempt to open a session at address. Errors sent by the member are
+// passed through.
 func (c *Client) notWelcome(address string, err error) error {
 	var answer *Error
 	if errors.As(err, &answer) {
@@ -89,7 +90,8 @@ func (c *Client) notWelcome(address string, err error) error {
 		found.cause = errors.Join(ErrNotConnected, refusal)
 		c.mu.Lock()
 		defer c.mu.Unlock()
-		// A running program outlasts a change of keys, and a proxy that answers for a member that is down.
+		// If the client has connected before, only an explicit rejection is final. Other failures may be temporary, such
+		// as a key rotation or a proxy responding for a member that is down.
 		if refusal.IsStated || !c.dialer.hasServed {
 			found.retry = RetryNever
 		}
@@ -131,7 +133,7 @@ func (c *Client) greet(peer *zmtp.Conn, token string) (*welcome, error) {
 	}
 }
 
-// version returns that of this module, as the program that uses it was built.
+// version returns this module's version, as recorded in the program's build information.
 func version() string {
 	if info, ok := debug.ReadBuildInfo(); ok {
 		for _, each := range info.Deps {

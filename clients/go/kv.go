@@ -5,13 +5,14 @@ import (
 	"context"
 )
 
-// Answers of the common calls, by the names that etcd's client gives them.
+// Aliases for common response types, matching the names used by etcd's client.
 type (
 	GetResponse    = RangeResponse
 	DeleteResponse = DeleteRangeResponse
 )
 
-// Get reads a key, or a range with [WithPrefix] and the like. It sees every write that was answered before.
+// Get reads a key, or a range of keys if an option such as [WithPrefix] is given. The result reflects every write
+// that was acknowledged before the call.
 func (c *Client) Get(ctx context.Context, key string, options ...GetOption) (*GetResponse, error) {
 	return Do(ctx, c, OpGet(key, options...))
 }
@@ -21,18 +22,18 @@ func (c *Client) Put(ctx context.Context, key, value string, options ...PutOptio
 	return Do(ctx, c, OpPut(key, value, options...))
 }
 
-// Delete deletes a key, or a range with [WithPrefix] and the like.
+// Delete deletes a key, or a range of keys if an option such as [WithPrefix] is given.
 func (c *Client) Delete(ctx context.Context, key string, options ...DeleteOption) (*DeleteResponse, error) {
 	return Do(ctx, c, OpDelete(key, options...))
 }
 
-// Compact drops the history before a revision.
+// Compact discards the key history before the given revision.
 func (c *Client) Compact(ctx context.Context, revision int64) error {
 	_, err := Do(ctx, c, &CompactionRequest{Revision: revision})
 	return err
 }
 
-// OpGet returns what [Client.Get] sends, for a transaction.
+// OpGet returns the request that [Client.Get] would send, for use in a transaction.
 func OpGet(key string, options ...GetOption) *RangeRequest {
 	request := &RangeRequest{Key: []byte(key)}
 	for _, each := range options {
@@ -41,7 +42,7 @@ func OpGet(key string, options ...GetOption) *RangeRequest {
 	return request
 }
 
-// OpPut returns what [Client.Put] sends, for a transaction.
+// OpPut returns the request that [Client.Put] would send, for use in a transaction.
 func OpPut(key, value string, options ...PutOption) *PutRequest {
 	request := &PutRequest{Key: []byte(key), Value: []byte(value)}
 	for _, each := range options {
@@ -50,7 +51,7 @@ func OpPut(key, value string, options ...PutOption) *PutRequest {
 	return request
 }
 
-// OpDelete returns what [Client.Delete] sends, for a transaction.
+// OpDelete returns the request that [Client.Delete] would send, for use in a transaction.
 func OpDelete(key string, options ...DeleteOption) *DeleteRangeRequest {
 	request := &DeleteRangeRequest{Key: []byte(key)}
 	for _, each := range options {
@@ -59,36 +60,36 @@ func OpDelete(key string, options ...DeleteOption) *DeleteRangeRequest {
 	return request
 }
 
-// Options of single calls. One that does not fit a call does not compile.
+// Per-call options. Passing an option to a call that does not support it is a compile-time error.
 type (
-	// GetOption changes what [Client.Get] reads.
+	// GetOption configures a call to [Client.Get].
 	GetOption interface{ get(*RangeRequest) }
-	// PutOption changes how [Client.Put] writes.
+	// PutOption configures a call to [Client.Put].
 	PutOption interface{ put(*PutRequest) }
-	// DeleteOption changes what [Client.Delete] deletes.
+	// DeleteOption configures a call to [Client.Delete].
 	DeleteOption interface{ delete(*DeleteRangeRequest) }
-	// WatchOption changes what [Client.Watch] follows.
+	// WatchOption configures a call to [Client.Watch].
 	WatchOption interface{ watch(*watchCreateRequest) }
 )
 
-// RangeOption makes a range of a key.
+// RangeOption expands a single key into a key range.
 type RangeOption func(key []byte) (first, end []byte)
 
 func (o RangeOption) get(r *RangeRequest)          { r.Key, r.RangeEnd = o(r.Key) }
 func (o RangeOption) delete(r *DeleteRangeRequest) { r.Key, r.RangeEnd = o(r.Key) }
 func (o RangeOption) watch(r *watchCreateRequest)  { r.Key, r.RangeEnd = o(r.Key) }
 
-// fromHere is the end of a range that has none.
+// fromHere is the special range end that denotes a range with no upper bound.
 var fromHere = []byte{0}
 
-// WithPrefix takes all keys that begin with the key. The empty prefix means every key.
+// WithPrefix selects all keys that have the given key as a prefix. An empty prefix selects every key.
 func WithPrefix() RangeOption { return prefixRange }
 
 func prefixRange(prefix []byte) (first, end []byte) {
 	if len(prefix) == 0 {
 		return fromHere, fromHere
 	}
-	// bytes.TrimRight would cut every byte that is not UTF-8.
+	// Avoid bytes.TrimRight, which would strip not just 0xff but all trailing bytes that are invalid UTF-8.
 	end = prefix
 	for len(end) > 0 && end[len(end)-1] == 0xff {
 		end = end[:len(end)-1]
@@ -101,12 +102,12 @@ func prefixRange(prefix []byte) (first, end []byte) {
 	return prefix, end
 }
 
-// WithRange takes the keys from the key on that are smaller than end.
+// WithRange selects the keys from the given key up to, but not including, end.
 func WithRange(end string) RangeOption {
 	return func(key []byte) ([]byte, []byte) { return key, []byte(end) }
 }
 
-// WithFromKey takes all keys from the key on.
+// WithFromKey selects all keys that are greater than or equal to the given key.
 func WithFromKey() RangeOption {
 	return func(key []byte) ([]byte, []byte) {
 		if len(key) == 0 {
@@ -116,23 +117,23 @@ func WithFromKey() RangeOption {
 	}
 }
 
-// RevisionOption names a revision.
+// RevisionOption specifies the revision for a read or a watch.
 type RevisionOption int64
 
 func (o RevisionOption) get(r *RangeRequest)         { r.Revision = int64(o) }
 func (o RevisionOption) watch(r *watchCreateRequest) { r.StartRevision = int64(o) }
 
-// WithRevision reads the past, or begins a watch there.
+// WithRevision reads keys as of the given revision, or starts a watch at that revision.
 func WithRevision(revision int64) RevisionOption { return RevisionOption(revision) }
 
-// PrevKVOption asks for what was there before.
+// PrevKVOption requests the key-value pairs as they were before a change.
 type PrevKVOption struct{}
 
 func (PrevKVOption) put(r *PutRequest)            { r.PrevKV = true }
 func (PrevKVOption) delete(r *DeleteRangeRequest) { r.PrevKV = true }
 func (PrevKVOption) watch(r *watchCreateRequest)  { r.PrevKV = true }
 
-// WithPrevKV returns what the keys held before.
+// WithPrevKV includes the previous key-value pairs in the response.
 func WithPrevKV() PrevKVOption { return PrevKVOption{} }
 
 type (
@@ -145,58 +146,60 @@ func (o getOption) get(r *RangeRequest)           { o(r) }
 func (o putOption) put(r *PutRequest)             { o(r) }
 func (o watchOption) watch(r *watchCreateRequest) { o(r) }
 
-// WithLimit returns so many keys at most.
+// WithLimit sets the maximum number of keys to return.
 func WithLimit(limit int64) GetOption {
 	return getOption(func(r *RangeRequest) { r.Limit = limit })
 }
 
-// WithSort orders the keys.
+// WithSort sorts the results by the given target, in the given order.
 func WithSort(target SortTarget, order SortOrder) GetOption {
 	return getOption(func(r *RangeRequest) { r.SortTarget, r.SortOrder = target, order })
 }
 
-// WithSerializable reads what the member has, which may be old, and needs no other member.
+// WithSerializable reads from the member's local store without contacting other members. The result may be stale.
 func WithSerializable() GetOption {
 	return getOption(func(r *RangeRequest) { r.Serializable = true })
 }
 
-// WithKeysOnly leaves the values out.
+// WithKeysOnly omits values from the response.
 func WithKeysOnly() GetOption {
 	return getOption(func(r *RangeRequest) { r.KeysOnly = true })
 }
 
-// WithCountOnly returns the number of keys only.
+// WithCountOnly requests only the number of matching keys.
 func WithCountOnly() GetOption {
 	return getOption(func(r *RangeRequest) { r.CountOnly = true })
 }
 
-// WithLease deletes the key when the lease ends.
+// WithLease attaches the key to a lease, so that the key is deleted when the lease expires or is revoked.
 func WithLease(id int64) PutOption {
 	return putOption(func(r *PutRequest) { r.Lease = id })
 }
 
-// WithIgnoreValue keeps the value and changes the lease only. The value of the call must be empty.
+// WithIgnoreValue updates only the key's lease and keeps its current value. The value passed to the call must be
+// empty.
 func WithIgnoreValue() PutOption {
 	return putOption(func(r *PutRequest) { r.IgnoreValue = true })
 }
 
-// WithIgnoreLease keeps the lease of the key.
+// WithIgnoreLease keeps the key's current lease.
 func WithIgnoreLease() PutOption {
 	return putOption(func(r *PutRequest) { r.IgnoreLease = true })
 }
 
-// WithFilter leaves events of some types out.
+// WithFilter filters out events of the given types.
 func WithFilter(filters ...WatchFilter) WatchOption {
 	return watchOption(func(r *watchCreateRequest) { r.Filters = filters })
 }
 
-// WithProgress returns responses without events from time to time when nothing happens.
+// WithProgress requests periodic progress notifications, which contain no events, while the watch is idle.
 func WithProgress() WatchOption {
 	return watchOption(func(r *watchCreateRequest) { r.ProgressNotify = true })
 }
 
-// WithRequireLeader ends the watch with [ErrNoLeader] when its member has had no leader for some time.
-// Otherwise the watch is silent then. The next one begins at another member.
+// WithRequireLeader makes the watch fail with [ErrNoLeader] if its member has been without a leader for some time.
+// The next watch then starts on a different member. Without this option, the watch simply receives no events while
+// there is no leader.
 func WithRequireLeader() WatchOption {
 	return watchOption(func(r *watchCreateRequest) { r.NeedLeader = true })
 }

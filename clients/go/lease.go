@@ -8,22 +8,22 @@ import (
 	"time"
 )
 
-// renewPause is how long a lease waits after a renewal that failed.
+// renewPause is the delay before retrying a failed lease renewal.
 const renewPause = 500 * time.Millisecond
 
-// Grant creates a lease that nobody renews; [Client.Lease] makes one that is kept alive. The TTL is rounded up
-// to seconds, and may be raised: the response has the one that counts.
+// Grant creates a lease that is not renewed automatically. Use [Client.Lease] for a lease that is kept alive. The
+// TTL is rounded up to whole seconds, and the server may increase it. The response contains the effective TTL.
 func (c *Client) Grant(ctx context.Context, ttl time.Duration) (*LeaseGrantResponse, error) {
 	return Do(ctx, c, &LeaseGrantRequest{TTL: int64((ttl + time.Second - 1) / time.Second)})
 }
 
-// Revoke ends a lease and deletes its keys.
+// Revoke revokes a lease and deletes the keys attached to it.
 func (c *Client) Revoke(ctx context.Context, lease int64) error {
 	_, err := Do(ctx, c, &LeaseRevokeRequest{ID: lease})
 	return err
 }
 
-// KeepAliveOnce renews a lease. It fails with [ErrLeaseNotFound] if the lease has ended.
+// KeepAliveOnce renews a lease once. It returns [ErrLeaseNotFound] if the lease has expired or been revoked.
 func (c *Client) KeepAliveOnce(ctx context.Context, lease int64) (*LeaseKeepAliveResponse, error) {
 	response, err := Do(ctx, c, &LeaseKeepAliveRequest{ID: lease})
 	if err == nil && response.TTL <= 0 {
@@ -32,32 +32,32 @@ func (c *Client) KeepAliveOnce(ctx context.Context, lease int64) (*LeaseKeepAliv
 	return response, err
 }
 
-// TimeToLive returns how long a lease has left, and its keys.
+// TimeToLive returns a lease's remaining TTL and its attached keys.
 func (c *Client) TimeToLive(ctx context.Context, lease int64) (*LeaseTimeToLiveResponse, error) {
 	return Do(ctx, c, &LeaseTimeToLiveRequest{ID: lease, Keys: true})
 }
 
-// Lease is a lease that the client keeps alive. Locks and leaderships hang on it.
+// Lease is a lease that the client renews automatically. It is used to acquire locks and to campaign in elections.
 type Lease struct {
-	// ID is for [WithLease].
+	// ID is the lease ID, for use with [WithLease].
 	ID int64
 
 	client *Client
 	ttl    time.Duration
-	// life ends with the lease, as far as this process knows.
+	// This context is canceled once this process considers the lease lost or closed.
 	life context.Context
 	end  context.CancelFunc
-	// isGone says that the cluster has confirmed the end of the lease.
+	// isGone is true once the cluster has confirmed that the lease no longer exists.
 	isGone atomic.Bool
 
-	// mu guards what follows. It is locked before Client.mu, never after it.
+	// mu guards the fields below. When acquiring both mu and Client.mu, always lock mu first.
 	mu     sync.Mutex
 	expiry time.Time         // TTL after the newest successful renewal was sent
 	claims map[string]*claim // by key
 }
 
-// Lease creates a lease and renews it until [Lease.Close]. Choose at least 10 s: after a leader has died,
-// renewals fail for up to about 2 s.
+// Lease creates a lease and keeps it alive until [Lease.Close] is called. Use a TTL of at least 10 seconds, because
+// renewals can fail for up to about 2 seconds after a leader failure.
 func (c *Client) Lease(ctx context.Context, ttl time.Duration) (*Lease, error) {
 	begun := time.Now()
 	granted, err := c.Grant(ctx, ttl)
@@ -78,10 +78,11 @@ func (c *Client) Lease(ctx context.Context, ttl time.Duration) (*Lease, error) {
 	return l, nil
 }
 
-// Done is closed when the lease has ended, or may have: nothing that hangs on it is owned any more.
+// Done returns a channel that is closed when the lease is gone or may have expired. After that, the caller no longer
+// owns anything that was attached to the lease.
 func (l *Lease) Done() <-chan struct{} { return l.life.Done() }
 
-// Close ends the lease, which deletes its keys and releases its locks.
+// Close revokes the lease, deleting its keys and releasing its locks.
 func (l *Lease) Close(ctx context.Context) error {
 	l.end()
 	err := repeat(ctx, func() error {
@@ -96,7 +97,7 @@ func (l *Lease) Close(ctx context.Context) error {
 	return err
 }
 
-// endLease makes the [Lease] with this id count as ended, before the client revokes it.
+// endLease marks the [Lease] with the given ID as done. It is called before the client revokes the lease.
 func (c *Client) endLease(id int64) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -105,7 +106,8 @@ func (c *Client) endLease(id int64) {
 	}
 }
 
-// isAlive reads the clock, so it is right even when this process has just been paused. The caller has locked mu.
+// isAlive reports whether the lease is still valid. It checks the clock, so the result is correct even if this
+// process has just resumed from a pause. The caller must hold mu.
 func (l *Lease) isAlive() bool {
 	if !time.Now().Before(l.expiry) {
 		l.lose("it was not renewed in time")
@@ -120,7 +122,7 @@ func (l *Lease) lose(reason string) {
 	}
 }
 
-// keepAlive renews the lease until it ends.
+// keepAlive renews the lease until it is lost or closed.
 func (l *Lease) keepAlive() {
 	for pause := l.ttl / 3; ; pause = l.renew() {
 		sleep(l.life, min(pause, l.remaining()))
@@ -133,7 +135,7 @@ func (l *Lease) keepAlive() {
 	delete(l.client.leases, l.ID)
 }
 
-// renew tries one renewal, and returns the pause before the next one.
+// renew attempts one renewal and returns the delay until the next attempt.
 func (l *Lease) renew() time.Duration {
 	begun, patience := time.Now(), max(l.ttl/3, 100*time.Millisecond)
 	ctx, cancel := context.WithTimeout(l.life, min(patience, l.remaining()))
@@ -158,7 +160,7 @@ func (l *Lease) remaining() time.Duration {
 	return time.Until(l.expiry)
 }
 
-// bound returns a context that ends with the lease too.
+// bound returns a copy of ctx that is also canceled when the lease is lost or closed.
 func (l *Lease) bound(ctx context.Context) (context.Context, context.CancelFunc) {
 	ctx, cancel := context.WithCancelCause(ctx)
 	stop := context.AfterFunc(l.life, func() { cancel(ErrLeaseLost) })

@@ -11,7 +11,7 @@ import (
 	"zetcd/curve"
 )
 
-// TestLive uses a cluster that somebody has started, and leaves nothing there.
+// TestLive runs against an existing cluster and cleans up after itself.
 func TestLive(t *testing.T) {
 	endpoint := os.Getenv("ZETCD_ENDPOINT")
 	if endpoint == "" {

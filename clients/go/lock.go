@@ -7,54 +7,57 @@ import (
 )
 
 const (
-	// Times that a change of unknown outcome is made before its caller hears of it.
+	// repeatAttempts is the number of times a write with an unknown outcome is attempted before the error is returned.
 	repeatAttempts = 3
-	// How long a contender that gives up waits for the deletion of its key, which then continues in the background.
+	// abandonTime is how long a contender waits for its key to be deleted after giving up. After that, the deletion
+	// continues in the background.
 	abandonTime = time.Second
 )
 
-// ErrLocked means that somebody else holds the lock.
+// ErrLocked is returned when the lock is held by another owner.
 var ErrLocked = errors.New("zetcd: somebody else holds the lock")
 
-// Ownership is a lock that is held, or a leadership.
+// Ownership represents an acquired lock, or leadership won in an election.
 //
-// It ends with Release and with its lease, see [Lease.Done]. Only the token proves that it lasts: pass it to
-// whatever the lock protects, and let that refuse a smaller token than it has seen. For writes to zetcd
-// itself there is [Ownership.IsOwner].
+// Ownership lasts until Release is called or the lease is lost (see [Lease.Done]). The fencing token is the only
+// reliable proof of ownership. Pass it to the protected resource, which should reject any token lower than the
+// highest one it has seen. To protect writes to zetcd itself, use [Ownership.IsOwner].
 //
-// The keys are etcd's: name/LEASE in hexadecimal. The oldest one owns the name.
+// Lock keys use etcd's format, name/LEASE, where LEASE is the lease ID in hexadecimal. The contender with the oldest
+// key is the owner.
 type Ownership struct {
-	// Key stands for the owner.
+	// Key is the key that represents this owner.
 	Key string
-	// Token grows with every owner.
+	// Token is the fencing token, which increases with each new owner.
 	Token int64
 
 	lease *Lease
 	claim *claim
 	name  string
-	// release is the deletion of the key; nil = it has not begun. Lease.mu guards it.
+	// release tracks the deletion of the key, and is nil until the deletion starts. It is guarded by Lease.mu.
 	release *cleanup
 }
 
-// IsHeld says whether the name is still owned: it was not released, and the lease was not closed and cannot have
-// expired. It sends nothing, so it does not notice that somebody else has deleted the key.
+// IsHeld reports whether the lock or leadership is still held. It returns false after a release, or if the lease has
+// been closed or may have expired. The check is local, so it does not detect that another client has deleted the
+// key.
 func (o *Ownership) IsHeld() bool {
 	o.lease.mu.Lock()
 	defer o.lease.mu.Unlock()
 	return o.release == nil && o.lease.isAlive()
 }
 
-// IsOwner is the condition that this ownership lasts, for the transactions that it protects:
+// IsOwner returns a comparison that succeeds only while this ownership is valid. Use it to guard a transaction:
 //
 //	client.Txn().If(lock.IsOwner()).Then(zetcd.OpPut("a", "1")).Commit(ctx)
 func (o *Ownership) IsOwner() Compare { return CreateRevision(o.Key).Equal(o.Token) }
 
-// Lock waits until the lease holds the lock, ctx ends, or the lease.
+// Lock blocks until the lock is acquired, ctx is done, or the lease is lost.
 func (l *Lease) Lock(ctx context.Context, name string) (*Ownership, error) {
 	return l.Campaign(ctx, name, "")
 }
 
-// TryLock takes the lock if it is free. Otherwise it fails with [ErrLocked].
+// TryLock acquires the lock if it is available, and returns [ErrLocked] otherwise.
 func (l *Lease) TryLock(ctx context.Context, name string) (*Ownership, error) {
 	return l.contend(ctx, name, func(ctx context.Context, own *Ownership) error {
 		isOwner, err := own.enqueue(ctx, "")
@@ -65,7 +68,8 @@ func (l *Lease) TryLock(ctx context.Context, name string) (*Ownership, error) {
 	})
 }
 
-// Campaign waits until the lease leads an election, ctx ends, or the lease. The value is for [Client.Leader].
+// Campaign blocks until the caller is elected leader, ctx is done, or the lease is lost. Other clients can read the
+// leader's value with [Client.Leader].
 func (l *Lease) Campaign(ctx context.Context, name, value string) (*Ownership, error) {
 	return l.contend(ctx, name, func(ctx context.Context, own *Ownership) error {
 		isOwner, err := own.enqueue(ctx, value)
@@ -76,7 +80,7 @@ func (l *Lease) Campaign(ctx context.Context, name, value string) (*Ownership, e
 	})
 }
 
-// contend queues up for a name by acquire, and leaves no trace if that fails.
+// contend calls acquire to compete for a lock or election, and removes the contender's key if that fails.
 func (l *Lease) contend(
 	ctx context.Context, name string, acquire func(context.Context, *Ownership) error,
 ) (*Ownership, error) {
@@ -96,7 +100,7 @@ func (l *Lease) contend(
 	return nil, err
 }
 
-// giveUp leaves the queue: nobody must wait for a contender that does not want the name any more.
+// giveUp leaves the queue, so that other contenders do not wait behind an abandoned attempt.
 func (o *Ownership) giveUp() {
 	l := o.lease
 	l.mu.Lock()
@@ -115,10 +119,11 @@ func (o *Ownership) giveUp() {
 	}
 }
 
-// Release lets the next one have the name. It does nothing if the ownership was lost already.
+// Release gives up the lock or leadership so that the next contender can acquire it. It does nothing if ownership
+// has already been lost.
 //
-// If it fails, or ctx has ended, the client continues to delete the key for as long as the lease lives. Another
-// Release waits for that.
+// If Release fails or ctx is done, the client keeps trying to delete the key for as long as the lease is alive.
+// Calling Release again waits for that deletion.
 func (o *Ownership) Release(ctx context.Context) error {
 	l := o.lease
 	ctx, cancel := l.client.limited(ctx)
@@ -145,12 +150,13 @@ func (o *Ownership) Release(ctx context.Context) error {
 	if err != nil || l.isGone.Load() {
 		return err
 	}
-	// Nothing runs in the background any more, and the cluster may have the lease a little longer.
+	// Delete the key directly, because background cleanup has stopped and the lease may still exist in the cluster for
+	// a short time.
 	token := o.Token
 	return o.claim.remove(ctx, &token)
 }
 
-// Proclaim changes the leader's value. It fails with [ErrElectionNotLeader] if the ownership was lost.
+// Proclaim updates the leader's value. It returns [ErrElectionNotLeader] if leadership has been lost.
 func (o *Ownership) Proclaim(ctx context.Context, value string) error {
 	c := o.lease.client
 	write := OpPut(o.Key, value, WithLease(o.lease.ID))
@@ -161,7 +167,7 @@ func (o *Ownership) Proclaim(ctx context.Context, value string) error {
 	return err
 }
 
-// enqueue creates the key of this contender, and says whether it is the oldest.
+// enqueue creates this contender's key and reports whether it is the oldest key in the queue.
 func (o *Ownership) enqueue(ctx context.Context, value string) (bool, error) {
 	c, oldest := o.lease.client, oldestOf(o.name)
 	response, err := c.transact(ctx, c.Txn().
@@ -190,7 +196,7 @@ func (o *Ownership) enqueue(ctx context.Context, value string) (bool, error) {
 	return err == nil && first.CreateRevision == o.Token, err
 }
 
-// waitForTurn returns once every older key is gone. An outage does not end the waiting.
+// waitForTurn blocks until all older keys have been deleted. It keeps waiting through cluster outages.
 func (o *Ownership) waitForTurn(ctx context.Context) error {
 	for {
 		isOwner, err := o.advance(ctx)
@@ -203,8 +209,8 @@ func (o *Ownership) waitForTurn(ctx context.Context) error {
 	}
 }
 
-// advance waits for the youngest of the older keys, so that a release wakes one contender only. It returns true
-// if there is none.
+// advance waits for the deletion of the key immediately ahead in the queue, so that a release wakes only one
+// contender. It returns true if there is no older key.
 func (o *Ownership) advance(ctx context.Context) (bool, error) {
 	c := o.lease.client
 	before := OpGet(o.name+"/", WithPrefix(), WithLimit(1), WithSort(SortTargetCreate, SortOrderDescend))
@@ -240,8 +246,7 @@ func (c *Client) waitDeleted(ctx context.Context, key string, revision int64) er
 	}
 }
 
-// Leader returns the key of an election's leader, and its value. It fails with [ErrElectionNoLeader] if
-// nobody leads.
+// Leader returns the key and value of an election's current leader, or [ErrElectionNoLeader] if there is no leader.
 func (c *Client) Leader(ctx context.Context, name string) (*KeyValue, error) {
 	found, err := Do(ctx, c, oldestOf(name))
 	if err != nil {
@@ -257,7 +262,7 @@ func oldestOf(name string) *RangeRequest {
 	return OpGet(name+"/", WithPrefix(), WithLimit(1), WithSort(SortTargetCreate, SortOrderAscend))
 }
 
-// firstOf returns the key that an operation of a transaction has read.
+// firstOf returns the first key that was read by the given operation in a transaction.
 func firstOf(response *TxnResponse, operation int) (*KeyValue, error) {
 	if operation < len(response.Responses) {
 		if found, ok := response.Responses[operation].(*RangeResponse); ok && len(found.KVs) > 0 {
@@ -267,7 +272,8 @@ func firstOf(response *TxnResponse, operation int) (*KeyValue, error) {
 	return nil, ErrBadFrame.like("the answer to a transaction lacks a key", RetryUnknown)
 }
 
-// transact carries out a transaction by [repeat]. Doubt, unless nil, is called after each unknown outcome.
+// transact commits a transaction, using [repeat] for retries. If the callback is not nil, it is called after each
+// attempt that has an unknown outcome.
 func (c *Client) transact(ctx context.Context, t *Txn, doubt func()) (response *TxnResponse, err error) {
 	err = repeat(ctx, func() (err error) {
 		if response, err = t.Commit(ctx); MayHaveHappened(err) && doubt != nil {
@@ -278,7 +284,7 @@ func (c *Client) transact(ctx context.Context, t *Txn, doubt func()) (response *
 	return response, err
 }
 
-// repeat makes a change again if its outcome is unknown. That is right only where doing it twice is doing it once.
+// repeat runs a write and retries it if the outcome is unknown. It must only be used for idempotent writes.
 func repeat(ctx context.Context, change func() error) (err error) {
 	for range repeatAttempts {
 		earlier := err

@@ -7,7 +7,8 @@ import (
 	"time"
 )
 
-// queue is a member that knows one lock: an earlier contender holds it until a watch asks for its key.
+// queue starts a fake member with a single lock. An earlier contender holds the lock until the client watches that
+// contender's key.
 func queue(t *testing.T) (*gateway, chan Message) {
 	changes := make(chan Message, 10)
 	own := KeyValue{Key: []byte("job/b"), CreateRevision: 9}
@@ -119,7 +120,7 @@ func TestARefusedRepetitionLeavesTheOutcomeUnknown(t *testing.T) {
 	}
 }
 
-// heldLock returns a lock of a new lease.
+// heldLock grants a new lease, acquires a lock with it, and returns both.
 func heldLock(t *testing.T, c *Client) (*Lease, *Ownership) {
 	t.Helper()
 	lease, err := c.Lease(t.Context(), time.Minute)

@@ -32,7 +32,7 @@ const (
 	frameRedirect byte = 13
 )
 
-// AlarmAction: what to do with alarms.
+// AlarmAction: the operation that an AlarmRequest performs.
 type AlarmAction int64
 
 const (
@@ -41,7 +41,7 @@ const (
 	AlarmActionDeactivate AlarmAction = 2
 )
 
-// AlarmType: what is wrong with a member. While an alarm of any member is on, all members refuse what it forbids.
+// AlarmType: the condition that an alarm reports. While an alarm is active for any member, its restrictions apply to the entire cluster.
 type AlarmType int64
 
 const (
@@ -50,7 +50,7 @@ const (
 	AlarmTypeCorrupt AlarmType = 2
 )
 
-// CompareResult: relation that a compare asks for.
+// CompareResult: the operator used in a comparison.
 type CompareResult int64
 
 const (
@@ -60,7 +60,7 @@ const (
 	CompareResultNotEqual CompareResult = 3
 )
 
-// CompareTarget: field that a compare looks at.
+// CompareTarget: the field of a key that a comparison tests.
 type CompareTarget int64
 
 const (
@@ -71,7 +71,7 @@ const (
 	CompareTargetLease   CompareTarget = 4
 )
 
-// DowngradeAction: what to do about a downgrade.
+// DowngradeAction: the operation that a DowngradeRequest performs.
 type DowngradeAction int64
 
 const (
@@ -80,7 +80,7 @@ const (
 	DowngradeActionCancel   DowngradeAction = 2
 )
 
-// EventType: what happened to a key.
+// EventType: the type of change made to a key.
 type EventType int64
 
 const (
@@ -88,7 +88,7 @@ const (
 	EventTypeDelete EventType = 1
 )
 
-// PermissionType: what a permission allows.
+// PermissionType: the type of access that a permission grants.
 type PermissionType int64
 
 const (
@@ -97,7 +97,7 @@ const (
 	PermissionTypeReadwrite PermissionType = 2
 )
 
-// SortOrder: order of a range; NONE with a target other than KEY behaves as ASCEND.
+// SortOrder: the sort order for range results. NONE is treated as ASCEND if the sort target is not KEY.
 type SortOrder int64
 
 const (
@@ -106,7 +106,7 @@ const (
 	SortOrderDescend SortOrder = 2
 )
 
-// SortTarget: field that a range is sorted by.
+// SortTarget: the field by which range results are sorted.
 type SortTarget int64
 
 const (
@@ -117,7 +117,7 @@ const (
 	SortTargetValue   SortTarget = 4
 )
 
-// WatchFilter: events that a watcher does not want.
+// WatchFilter: a filter that excludes one type of event from a watch.
 type WatchFilter int64
 
 const (
@@ -125,11 +125,11 @@ const (
 	WatchFilterNodelete WatchFilter = 1
 )
 
-// AlarmMember: an alarm that is on.
+// AlarmMember: an active alarm.
 type AlarmMember struct {
-	// 0 = it is not known which member.
+	// The id of the member that the alarm applies to, or 0 if unknown.
 	MemberID uint64
-	// What is wrong.
+	// The alarm type.
 	Alarm AlarmType
 }
 
@@ -140,13 +140,13 @@ func (m *AlarmMember) walk(c *coder) {
 	enum(c, &m.Alarm)
 }
 
-// AlarmRequest: lists the alarms that are on, or turns one on or off for the whole cluster.
+// AlarmRequest: lists the active alarms, or activates or deactivates an alarm across the cluster.
 type AlarmRequest struct {
-	// What to do.
+	// The operation to perform.
 	Action AlarmAction
-	// Member that the alarm concerns, 0 = not known which; not looked at by get.
+	// The id of the member that the alarm applies to, or 0 if unknown. Ignored for GET.
 	MemberID uint64
-	// To list: NONE means all.
+	// The alarm type. When listing alarms, NONE matches all types.
 	Alarm AlarmType
 }
 
@@ -158,11 +158,11 @@ func (m *AlarmRequest) walk(c *coder) {
 	enum(c, &m.Alarm)
 }
 
-// AlarmResponse: answers AlarmRequest: the alarms asked for, or the one that was changed, if it was.
+// AlarmResponse: the response to an AlarmRequest. It contains the requested alarms, or the alarm that the request changed, if any.
 type AlarmResponse struct {
-	// Where the store stood.
+	// The response header.
 	Header ResponseHeader
-	// Sorted by alarm, then member.
+	// The alarms, sorted by type and then by member id.
 	Alarms []AlarmMember
 }
 
@@ -173,7 +173,7 @@ func (m *AlarmResponse) walk(c *coder) {
 	list(c, &m.Alarms, part)
 }
 
-// AuthDisableRequest: turns authentication off. Every token becomes void.
+// AuthDisableRequest: disables authentication and invalidates all tokens.
 type AuthDisableRequest struct {
 }
 
@@ -182,9 +182,9 @@ func (*AuthDisableRequest) layout() layout { return layout{37, 0, 0} }
 func (*AuthDisableRequest) walk(c *coder) {
 }
 
-// AuthDisableResponse: answers AuthDisableRequest.
+// AuthDisableResponse: the response to an AuthDisableRequest.
 type AuthDisableResponse struct {
-	// Where the store stood.
+	// The response header.
 	Header ResponseHeader
 }
 
@@ -194,9 +194,9 @@ func (m *AuthDisableResponse) walk(c *coder) {
 	c.message(&m.Header)
 }
 
-// AuthEnableRequest: turns authentication on. There must be a user `root` with the role `root`.
+// AuthEnableRequest: enables authentication. A `root` user with the `root` role must already exist.
 type AuthEnableRequest struct {
-	// Void: the server makes the key that signs tokens.
+	// Ignored. The server generates the token signing key itself.
 	TokenKey []byte
 }
 
@@ -206,9 +206,9 @@ func (m *AuthEnableRequest) walk(c *coder) {
 	c.bytes(&m.TokenKey)
 }
 
-// AuthEnableResponse: answers AuthEnableRequest.
+// AuthEnableResponse: the response to an AuthEnableRequest.
 type AuthEnableResponse struct {
-	// Where the store stood.
+	// The response header.
 	Header ResponseHeader
 }
 
@@ -218,7 +218,7 @@ func (m *AuthEnableResponse) walk(c *coder) {
 	c.message(&m.Header)
 }
 
-// AuthStatusRequest: asks whether authentication is on.
+// AuthStatusRequest: returns whether authentication is enabled.
 type AuthStatusRequest struct {
 }
 
@@ -227,13 +227,13 @@ func (*AuthStatusRequest) layout() layout { return layout{38, 0, 0} }
 func (*AuthStatusRequest) walk(c *coder) {
 }
 
-// AuthStatusResponse: answers AuthStatusRequest.
+// AuthStatusResponse: the response to an AuthStatusRequest.
 type AuthStatusResponse struct {
-	// Where the store stood.
+	// The response header.
 	Header ResponseHeader
-	// Whether authentication is on.
+	// Whether authentication is enabled.
 	IsEnabled bool
-	// Raised by each change of users, roles and permissions.
+	// The auth revision, which increases with every change to users, roles or permissions.
 	AuthRevision int64
 }
 
@@ -245,11 +245,11 @@ func (m *AuthStatusResponse) walk(c *coder) {
 	c.int(&m.AuthRevision)
 }
 
-// AuthenticateRequest: logs the session in: from the answer on it is the user's. A later one changes the user.
+// AuthenticateRequest: logs in as a user. Once the server responds, the session runs as that user. Send the request again to switch users.
 type AuthenticateRequest struct {
-	// Name of the user.
+	// The user name.
 	Name string
-	// Unencrypted; see 12.
+	// The password, in plaintext; see 12 (Security considerations).
 	Password string
 }
 
@@ -260,11 +260,11 @@ func (m *AuthenticateRequest) walk(c *coder) {
 	c.text(&m.Password)
 }
 
-// AuthenticateResponse: answers AuthenticateRequest.
+// AuthenticateResponse: the response to an AuthenticateRequest.
 type AuthenticateResponse struct {
-	// Where the store stood.
+	// The response header.
 	Header ResponseHeader
-	// May go into the HELLO of other sessions.
+	// An authentication token that can be used in the HELLO frame of other sessions.
 	Token string
 }
 
@@ -275,13 +275,13 @@ func (m *AuthenticateResponse) walk(c *coder) {
 	c.text(&m.Token)
 }
 
-// Child: a key, or a prefix that ends with the separator.
+// Child: an entry in a key listing: either a key or a prefix that ends with the separator.
 type Child struct {
-	// The whole key or prefix.
+	// The full key or prefix.
 	Key []byte
-	// Keys with this prefix, at most 100; 0 = it is a key.
+	// The number of keys with this prefix, capped at 100. It is 0 if this entry is a key rather than a prefix.
 	Count int64
-	// Counting stopped early, so there may be more.
+	// Whether counting stopped early, in which case there may be more keys than `count` indicates.
 	IsPartial bool
 }
 
@@ -293,19 +293,19 @@ func (m *Child) walk(c *coder) {
 	c.bool(&m.IsPartial)
 }
 
-// ChildSize: what a key takes, or all keys with a prefix. Bytes are those of keys and values.
+// ChildSize: the space used by a single key or by all keys with a given prefix. Byte counts include both keys and values.
 type ChildSize struct {
-	// The key or the prefix. A name of more than 470 bytes is cut there, and becomes a prefix.
+	// The key or prefix. A name longer than 470 bytes is truncated to that length and treated as a prefix.
 	Key []byte
-	// It stands for all keys that begin with it.
+	// Whether this entry represents all keys that begin with `key`.
 	IsPrefix bool
-	// Live keys.
+	// The number of live keys.
 	Keys int64
-	// Of their newest revisions.
+	// The total size of the latest revisions of the live keys, in bytes.
 	LiveBytes int64
-	// Earlier values and deletions that no compaction has removed yet.
+	// The number of old values and deletions that have not been compacted yet.
 	OldRevisions int64
-	// Of those.
+	// The total size of the old revisions, in bytes.
 	HistoryBytes int64
 }
 
@@ -320,21 +320,21 @@ func (m *ChildSize) walk(c *coder) {
 	c.int(&m.HistoryBytes)
 }
 
-// ChildrenRequest: asks for one level of the keys below a prefix, as far as the caller may read them. Since zetcd 0.3.0.
+// ChildrenRequest: lists the immediate children of a key prefix, omitting keys that the caller is not permitted to read. Added in zetcd 0.3.0.
 type ChildrenRequest struct {
-	// Empty = all keys.
+	// The prefix to list, or empty for the entire keyspace.
 	Prefix []byte
-	// At most 8 bytes. Keys that have it behind the prefix are listed as one longer prefix; empty = every key is listed.
+	// The separator between levels, up to 8 bytes long. Keys that contain the separator after the prefix are grouped under a longer prefix. If empty, each key is a separate child.
 	Separator []byte
-	// Only keys that have this right behind the prefix.
+	// Restricts the results to keys in which these bytes immediately follow the prefix.
 	Beginning []byte
-	// `next` of the previous page.
+	// The `next` value from the previous page.
 	Start []byte
-	// At most 500; 0 = 100.
+	// The maximum number of results per page, up to 500. If 0, the default of 100 is used.
 	Limit int64
-	// 0 = current.
+	// The revision to read at, or 0 for the current revision.
 	Revision int64
-	// Answer from this member's store, which may be old.
+	// If true, the member reads from its local store, so the result may be stale.
 	Serializable bool
 }
 
@@ -350,13 +350,13 @@ func (m *ChildrenRequest) walk(c *coder) {
 	c.bool(&m.Serializable)
 }
 
-// ChildrenResponse: answers ChildrenRequest.
+// ChildrenResponse: the response to a ChildrenRequest.
 type ChildrenResponse struct {
-	// Where the store stood.
+	// The response header.
 	Header ResponseHeader
-	// In the order of the keys.
+	// The children, in key order.
 	Children []Child
-	// Where the next page starts; empty = this is the last one. A page that is not the last may be empty.
+	// The `start` value for the next page, or empty if this is the last page. A page can have no results even if more pages follow.
 	Next []byte
 }
 
@@ -370,13 +370,13 @@ func (m *ChildrenResponse) walk(c *coder) {
 
 // clientHello: opens a session.
 type clientHello struct {
-	// Minor versions the client speaks, ascending.
+	// The minor protocol versions that the client supports, in ascending order.
 	Minors []int64
-	// Features the client would like to use; unknown ones are ignored.
+	// The optional features that the client wants to use. The server ignores any that it does not recognize.
 	Features []string
-	// Free text for logs, for example `mytool/1.0`; the server keeps 100 characters.
+	// A free-form client name for logging, such as `mytool/1.0`. The server truncates it to 100 characters.
 	Client string
-	// Authentication token; empty = none.
+	// An authentication token, or empty if the client does not have one.
 	Token string
 }
 
@@ -389,11 +389,11 @@ func (m *clientHello) walk(c *coder) {
 	c.text(&m.Token)
 }
 
-// CompactionRequest: drops the history before revision.
+// CompactionRequest: discards the key history before a given revision.
 type CompactionRequest struct {
-	// Becomes the oldest readable revision.
+	// The revision to compact to. It becomes the oldest revision that can be read.
 	Revision int64
-	// Wait until the removal is done.
+	// If true, the server does not respond until the compacted data has been physically removed.
 	Physical bool
 }
 
@@ -404,9 +404,9 @@ func (m *CompactionRequest) walk(c *coder) {
 	c.bool(&m.Physical)
 }
 
-// CompactionResponse: answers CompactionRequest.
+// CompactionResponse: the response to a CompactionRequest.
 type CompactionResponse struct {
-	// Where the store stood.
+	// The response header.
 	Header ResponseHeader
 }
 
@@ -416,17 +416,17 @@ func (m *CompactionResponse) walk(c *coder) {
 	c.message(&m.Header)
 }
 
-// Compare: one condition of a transaction.
+// Compare: a condition in a transaction.
 type Compare struct {
-	// Relation between the key's field (left) and `operand` (right).
+	// The comparison operator. The key's field is the left-hand side, and `operand` is the right-hand side.
 	Result CompareResult
-	// Field to compare.
+	// The field to compare.
 	Target CompareTarget
-	// Not empty.
+	// The key to test. Must not be empty.
 	Key []byte
-	// `bin` for VALUE, an integer for every other target.
+	// The value to compare against: `bin` if the target is VALUE, and an integer otherwise.
 	Operand Operand
-	// The condition must hold for every key in the range.
+	// The exclusive end of a range to test. If set, the condition must be true for every key in the range.
 	RangeEnd []byte
 }
 
@@ -440,7 +440,7 @@ func (m *Compare) walk(c *coder) {
 	c.bytes(&m.RangeEnd)
 }
 
-// DefragmentRequest: gives the free pages of the serving member's store back to its file system, while it serves. The server sets no deadline; a client that gives up does not stop it.
+// DefragmentRequest: releases the free pages in the responding member's store to the file system while the member continues to serve requests. The server does not impose a deadline, and defragmentation continues even if the client stops waiting.
 type DefragmentRequest struct {
 }
 
@@ -449,9 +449,9 @@ func (*DefragmentRequest) layout() layout { return layout{46, 0, 0} }
 func (*DefragmentRequest) walk(c *coder) {
 }
 
-// DefragmentResponse: answers DefragmentRequest once it is done.
+// DefragmentResponse: the response to a DefragmentRequest. It is sent once defragmentation is complete.
 type DefragmentResponse struct {
-	// Where the store stood.
+	// The response header.
 	Header ResponseHeader
 }
 
@@ -461,13 +461,13 @@ func (m *DefragmentResponse) walk(c *coder) {
 	c.message(&m.Header)
 }
 
-// DeleteRangeRequest: deletes a key or a range.
+// DeleteRangeRequest: deletes a single key or a range of keys.
 type DeleteRangeRequest struct {
-	// First key of the range.
+	// The key to delete, or the first key in the range.
 	Key []byte
-	// As in RangeRequest.
+	// The exclusive end of the range, with the same conventions as in RangeRequest.
 	RangeEnd []byte
-	// Return what the keys held.
+	// If true, the response includes the deleted key-value pairs.
 	PrevKV bool
 }
 
@@ -479,13 +479,13 @@ func (m *DeleteRangeRequest) walk(c *coder) {
 	c.bool(&m.PrevKV)
 }
 
-// DeleteRangeResponse: answers DeleteRangeRequest.
+// DeleteRangeResponse: the response to a DeleteRangeRequest.
 type DeleteRangeResponse struct {
-	// Where the store stood.
+	// The response header.
 	Header ResponseHeader
-	// Number of keys deleted; 0 makes no revision.
+	// The number of keys deleted. If it is 0, no new revision was created.
 	Deleted int64
-	// Only if asked for.
+	// The deleted key-value pairs, if they were requested.
 	PrevKVs []KeyValue
 }
 
@@ -497,11 +497,11 @@ func (m *DeleteRangeResponse) walk(c *coder) {
 	list(c, &m.PrevKVs, part)
 }
 
-// DowngradeRequest: prepares the way back to the previous release, or ends that. Since zetcd 0.4.0.
+// DowngradeRequest: prepares the cluster for a rollback to the previous release, or cancels the preparation. Added in zetcd 0.4.0.
 type DowngradeRequest struct {
-	// What to do.
+	// The operation to perform.
 	Action DowngradeAction
-	// The previous release of zetcd, such as 0.3; CANCEL needs none.
+	// The previous zetcd release to downgrade to, such as 0.3. Not required for CANCEL.
 	Version string
 }
 
@@ -512,11 +512,11 @@ func (m *DowngradeRequest) walk(c *coder) {
 	c.text(&m.Version)
 }
 
-// DowngradeResponse: answers DowngradeRequest; the verdict says when the members are ready.
+// DowngradeResponse: the response to a DowngradeRequest. Check the health verdict to find out when the members are ready to be rolled back.
 type DowngradeResponse struct {
-	// Where the store stood.
+	// The response header.
 	Header ResponseHeader
-	// The members prepare, or have prepared, the way back.
+	// Whether a downgrade is enabled, meaning that the members are preparing for a rollback or are ready for one.
 	IsEnabled bool
 }
 
@@ -527,17 +527,17 @@ func (m *DowngradeResponse) walk(c *coder) {
 	c.bool(&m.IsEnabled)
 }
 
-// errorBody: why a request failed; also the result of a failed request inside the node.
+// errorBody: describes why a request failed. Also used to report failed requests within a node.
 type errorBody struct {
-	// Number of the error catalogue; 0 = not in it.
+	// The error's number in the error catalogue, or 0 if it is not listed there.
 	Number int64
-	// gRPC status code.
+	// The gRPC status code.
 	Code int64
-	// etcd's exact text.
+	// The error message, worded exactly as in etcd.
 	Text string
-	// Retry class; overrides the catalogue's.
+	// Retry class for this error. Takes precedence over the class listed in the catalogue.
 	Retry int64
-	// For people and logs: which field, which limit. Not stable.
+	// Human-readable details, such as the field or limit involved. The wording is subject to change.
 	Detail string
 }
 
@@ -551,13 +551,13 @@ func (m *errorBody) walk(c *coder) {
 	c.text(&m.Detail)
 }
 
-// Event: one change of one key; a DELETE's kv has only key and mod_revision.
+// Event: a single change to a key. For a DELETE event, `kv` contains only `key` and `mod_revision`.
 type Event struct {
-	// What happened.
+	// The type of change.
 	Type EventType
-	// The key after it; a DELETE has only `key` and `mod_revision`.
+	// The key-value pair after the change. For a DELETE event, only `key` and `mod_revision` are set.
 	KV KeyValue
-	// The key before it, if asked for and still known.
+	// The key-value pair before the change, if it was requested and is still available.
 	PrevKV *KeyValue
 }
 
@@ -569,15 +569,15 @@ func (m *Event) walk(c *coder) {
 	optional(c, &m.PrevKV)
 }
 
-// FenceRequest: keeps the writes of a session, up to a request id, from being executed from now on. Since zetcd 0.3.0.
+// FenceRequest: prevents a session's outstanding writes, up to a given request id, from being executed later. Added in zetcd 0.3.0.
 type FenceRequest struct {
-	// From the WELCOME of the session that sent the writes.
+	// The secret from the WELCOME frame of the session that sent the writes.
 	FenceSecret []byte
-	// Writes with this request id or a lower one are fenced.
+	// The highest request id to fence. All writes with lower ids are also fenced.
 	LastID uint64
-	// Not 0: asks which writes from this id to `last_id` were executed.
+	// If nonzero, the response reports which writes with ids from `first_id` to `last_id` were executed.
 	FirstID uint64
-	// With `first_id`: a header revision that the session had received before it sent that request; 0 = none.
+	// A revision from a response header that the session received before it sent request `first_id`, or 0 if there is none. Used only with `first_id`.
 	Revision int64
 }
 
@@ -590,13 +590,13 @@ func (m *FenceRequest) walk(c *coder) {
 	c.int(&m.Revision)
 }
 
-// FenceResponse: answers FenceRequest: each of these writes was executed before, or never will be.
+// FenceResponse: the response to a FenceRequest. It guarantees that each fenced write either has already been executed or never will be.
 type FenceResponse struct {
-	// Where the store stood.
+	// The response header.
 	Header ResponseHeader
-	// `executed` is complete. False if it was not asked for, or if the member does not remember that far back.
+	// Whether the `executed` list is complete. False if the list was not requested or the member's records do not go back far enough.
 	IsKnown bool
-	// Ids of the writes that were executed without an error, ascending.
+	// The request ids of the writes that were executed successfully, in ascending order.
 	Executed []uint64
 }
 
@@ -608,13 +608,13 @@ func (m *FenceResponse) walk(c *coder) {
 	list(c, &m.Executed, (*coder).uint)
 }
 
-// FoundKey: a key that a search has found.
+// FoundKey: a key that matched a search.
 type FoundKey struct {
-	// The whole key.
+	// The full key.
 	Key []byte
-	// Of its last change.
+	// The revision of the most recent change to the key.
 	Revision int64
-	// That change deleted it.
+	// Whether the most recent change deleted the key.
 	IsDeleted bool
 }
 
@@ -626,13 +626,13 @@ func (m *FoundKey) walk(c *coder) {
 	c.bool(&m.IsDeleted)
 }
 
-// goAway: ends a session: the member stops, or the client is silent or does not read.
+// goAway: closes a session because the member is shutting down, or because the client is unresponsive or has stopped reading.
 type goAway struct {
-	// For people and logs.
+	// A human-readable reason for closing the session.
 	Reason string
-	// Milliseconds the client should wait before it connects again, plus jitter.
+	// How long the client should wait before reconnecting, in milliseconds. The client should add jitter to this delay.
 	ReconnectAfterMS int64
-	// Requests with this id or a higher one were not read, and never will be. 0 = not said.
+	// If nonzero, the server has not read any request with this id or higher, and never will. If 0, the server is not reporting which requests are unread.
 	FirstUnreadID int64
 }
 
@@ -644,9 +644,9 @@ func (m *goAway) walk(c *coder) {
 	c.int(&m.FirstUnreadID)
 }
 
-// HashKVRequest: asks for the hash of the key-value history up to a revision (0 = current).
+// HashKVRequest: computes a hash of the key-value history up to a given revision.
 type HashKVRequest struct {
-	// 0 = current.
+	// The revision to hash up to, or 0 for the current revision.
 	Revision int64
 }
 
@@ -656,15 +656,15 @@ func (m *HashKVRequest) walk(c *coder) {
 	c.int(&m.Revision)
 }
 
-// HashKVResponse: answers HashKVRequest; equal on all members at the same hash_revision.
+// HashKVResponse: the response to a HashKVRequest. All members return the same hash for the same `hash_revision`.
 type HashKVResponse struct {
-	// Where the store stood.
+	// The response header.
 	Header ResponseHeader
-	// CRC-32C over the history.
+	// The CRC-32C checksum of the key-value history.
 	Hash int64
-	// Compact revision that the hash takes into account.
+	// The compact revision that was used when computing the hash.
 	CompactRevision int64
-	// Revision up to which history was hashed.
+	// The revision up to which the history was hashed.
 	HashRevision int64
 }
 
@@ -677,7 +677,7 @@ func (m *HashKVResponse) walk(c *coder) {
 	c.int(&m.HashRevision)
 }
 
-// HealthRequest: asks for the serving member's verdict on the cluster; needs neither a leader nor a user. Since zetcd 0.3.0.
+// HealthRequest: returns the responding member's verdict on cluster health. Does not require a leader or authentication. Added in zetcd 0.3.0.
 type HealthRequest struct {
 }
 
@@ -686,13 +686,13 @@ func (*HealthRequest) layout() layout { return layout{17, 0, 0} }
 func (*HealthRequest) walk(c *coder) {
 }
 
-// HealthResponse: answers HealthRequest.
+// HealthResponse: the response to a HealthRequest.
 type HealthResponse struct {
-	// Where the store stood.
+	// The response header.
 	Header ResponseHeader
-	// A JSON object; docs/monitoring.md has its fields.
+	// The health verdict, as a JSON object. See docs/monitoring.md for its fields.
 	Verdict string
-	// The members that were removed, by id; empty while authentication is on and nobody has logged in.
+	// The members that have been removed from the cluster, sorted by id. Empty if authentication is enabled and the caller has not logged in.
 	Removed []Member
 }
 
@@ -704,15 +704,15 @@ func (m *HealthResponse) walk(c *coder) {
 	list(c, &m.Removed, part)
 }
 
-// HistoryRequest: asks for the changes of one key, the newest first. Since zetcd 0.3.0.
+// HistoryRequest: lists the changes made to a key, newest first. Added in zetcd 0.3.0.
 type HistoryRequest struct {
-	// Not empty.
+	// The key to look up. Must not be empty.
 	Key []byte
-	// Only changes before this revision; 0 = all.
+	// If nonzero, only changes made before this revision are returned.
 	Before int64
-	// At most 500; 0 = 100.
+	// The maximum number of results per page, up to 500. If 0, the default of 100 is used.
 	Limit int64
-	// Answer from this member's store, which may be old.
+	// If true, the member reads from its local store, so the result may be stale.
 	Serializable bool
 }
 
@@ -725,15 +725,15 @@ func (m *HistoryRequest) walk(c *coder) {
 	c.bool(&m.Serializable)
 }
 
-// HistoryResponse: answers HistoryRequest.
+// HistoryResponse: the response to a HistoryRequest.
 type HistoryResponse struct {
-	// Where the store stood.
+	// The response header.
 	Header ResponseHeader
-	// The newest first.
+	// The changes, newest first.
 	Changes []KeyChange
-	// Older changes follow.
+	// Whether older changes are available.
 	More bool
-	// Of the changes up to this revision only the newest is left; read its value at this revision.
+	// The revision of the last compaction. Only the most recent change at or before this revision is retained. To get that change's value, read the key at this revision.
 	CompactRevision int64
 }
 
@@ -746,19 +746,19 @@ func (m *HistoryResponse) walk(c *coder) {
 	c.int(&m.CompactRevision)
 }
 
-// KeyChange: a put or a deletion of a key, without the value.
+// KeyChange: a put or delete in a key's history. The value is not included.
 type KeyChange struct {
-	// Of the change.
+	// The revision at which the change was made.
 	Revision int64
-	// 1 = the put created the key; 0 = a deletion.
+	// The key's version after the change. It is 1 if the change created the key and 0 if it deleted the key.
 	Version int64
-	// Size of the value.
+	// The size of the value, in bytes.
 	ValueBytes int64
-	// 0 = none.
+	// The id of the lease that the key was attached to, or 0 if it had no lease.
 	Lease int64
-	// The serving member applied it no earlier, in seconds since 1970; 0 = not known.
+	// The earliest time at which the responding member could have applied the change, as a Unix time in seconds, or 0 if unknown.
 	Earliest int64
-	// The serving member applied it no later; 0 = not known.
+	// The latest time at which the responding member could have applied the change, as a Unix time in seconds, or 0 if unknown.
 	Latest int64
 }
 
@@ -773,19 +773,19 @@ func (m *KeyChange) walk(c *coder) {
 	c.int(&m.Latest)
 }
 
-// KeyValue: a key at some revision.
+// KeyValue: a key-value pair as of a particular revision.
 type KeyValue struct {
-	// Any bytes, not empty.
+	// The key, which can be any non-empty byte string.
 	Key []byte
-	// Revision of the put that created the key.
+	// The revision at which the key was created.
 	CreateRevision int64
-	// Revision of the last change.
+	// The revision at which the key was last modified.
 	ModRevision int64
-	// Number of puts since creation, from 1; 0 in a tombstone.
+	// The number of times the key has been written since it was created, starting at 1. A tombstone has version 0.
 	Version int64
-	// Any bytes.
+	// The value, which can be any byte string.
 	Value []byte
-	// Lease the key is attached to; 0 = none.
+	// The id of the lease that the key is attached to, or 0 if it has no lease.
 	Lease int64
 }
 
@@ -802,9 +802,9 @@ func (m *KeyValue) walk(c *coder) {
 
 // LeaseGrantRequest: creates a lease.
 type LeaseGrantRequest struct {
-	// Seconds; raised silently to the minimum TTL.
+	// The requested TTL in seconds. A value below the server's minimum TTL is silently raised to that minimum.
 	TTL int64
-	// 0 = the server chooses. The gateway fills it in before proposing, so that all members agree.
+	// The id to use for the lease, or 0 to let the server choose one. The gateway chooses the id before proposing the request, so all members use the same one.
 	ID int64
 }
 
@@ -815,13 +815,13 @@ func (m *LeaseGrantRequest) walk(c *coder) {
 	c.int(&m.ID)
 }
 
-// LeaseGrantResponse: answers LeaseGrantRequest.
+// LeaseGrantResponse: the response to a LeaseGrantRequest.
 type LeaseGrantResponse struct {
-	// Where the store stood.
+	// The response header.
 	Header ResponseHeader
-	// Of the new lease.
+	// The id of the new lease.
 	ID int64
-	// Effective TTL in seconds.
+	// The TTL that was actually granted, in seconds.
 	TTL int64
 }
 
@@ -833,9 +833,9 @@ func (m *LeaseGrantResponse) walk(c *coder) {
 	c.int(&m.TTL)
 }
 
-// LeaseKeepAliveRequest: renews a lease; answered by the leader's lessor, never proposed.
+// LeaseKeepAliveRequest: renews a lease. The leader's lessor handles this request without going through the log.
 type LeaseKeepAliveRequest struct {
-	// Of the lease.
+	// The id of the lease to renew.
 	ID int64
 }
 
@@ -845,13 +845,13 @@ func (m *LeaseKeepAliveRequest) walk(c *coder) {
 	c.int(&m.ID)
 }
 
-// LeaseKeepAliveResponse: answers LeaseKeepAliveRequest; ttl 0 = expired, revoked or unknown.
+// LeaseKeepAliveResponse: the response to a LeaseKeepAliveRequest. A `ttl` of 0 means that the lease has expired, has been revoked or does not exist.
 type LeaseKeepAliveResponse struct {
-	// Where the store stood.
+	// The response header.
 	Header ResponseHeader
-	// As asked.
+	// The lease id from the request.
 	ID int64
-	// Seconds until it expires from now; 0 = it is expired, revoked or unknown.
+	// The number of seconds until the lease expires, or 0 if it has already expired, has been revoked or does not exist.
 	TTL int64
 }
 
@@ -863,7 +863,7 @@ func (m *LeaseKeepAliveResponse) walk(c *coder) {
 	c.int(&m.TTL)
 }
 
-// LeaseLeasesRequest: lists the leases of the serving member; linearizable in zetcd.
+// LeaseLeasesRequest: lists the leases on the responding member. In zetcd, this read is linearizable.
 type LeaseLeasesRequest struct {
 }
 
@@ -872,11 +872,11 @@ func (*LeaseLeasesRequest) layout() layout { return layout{14, 0, 0} }
 func (*LeaseLeasesRequest) walk(c *coder) {
 }
 
-// LeaseLeasesResponse: answers LeaseLeasesRequest; ids sorted by granted TTL, then id.
+// LeaseLeasesResponse: the response to a LeaseLeasesRequest.
 type LeaseLeasesResponse struct {
-	// Where the store stood.
+	// The response header.
 	Header ResponseHeader
-	// Ids, sorted by granted TTL, then id.
+	// The lease ids, sorted by granted TTL and then by id.
 	Leases []int64
 }
 
@@ -887,15 +887,15 @@ func (m *LeaseLeasesResponse) walk(c *coder) {
 	list(c, &m.Leases, (*coder).int)
 }
 
-// LeasePageRequest: asks for leases in the order of their ids, with the first keys that the caller may read. Since zetcd 0.3.0.
+// LeasePageRequest: lists leases in id order, each with the first few attached keys that the caller is permitted to read. Added in zetcd 0.3.0.
 type LeasePageRequest struct {
-	// The first id. Negative ids follow the positive ones.
+	// The lease id at which the page starts. Negative ids sort after positive ids.
 	Start int64
-	// At most 500; 0 = 100.
+	// The maximum number of results per page, up to 500. If 0, the default of 100 is used.
 	Limit int64
-	// Keys that are listed for each lease, at most 100.
+	// The maximum number of attached keys to list for each lease, up to 100.
 	Keys int64
-	// Answer from this member's store, which may be old.
+	// If true, the member reads from its local store, so the result may be stale.
 	Serializable bool
 }
 
@@ -908,13 +908,13 @@ func (m *LeasePageRequest) walk(c *coder) {
 	c.bool(&m.Serializable)
 }
 
-// LeasePageResponse: answers LeasePageRequest.
+// LeasePageResponse: the response to a LeasePageRequest.
 type LeasePageResponse struct {
-	// Where the store stood.
+	// The response header.
 	Header ResponseHeader
-	// Without those of which the caller may read no key, unless it may read all keys.
+	// The leases on this page. Unless the caller has read access to all keys, a lease is included only if the caller can read at least one of its keys.
 	Leases []ListedLease
-	// Where the next page starts; 0 = this is the last one. A page that is not the last may be empty.
+	// The `start` value for the next page, or 0 if this is the last page. A page can have no results even if more pages follow.
 	Next int64
 }
 
@@ -926,9 +926,9 @@ func (m *LeasePageResponse) walk(c *coder) {
 	c.int(&m.Next)
 }
 
-// LeaseRevokeRequest: ends a lease and deletes its keys in one revision.
+// LeaseRevokeRequest: revokes a lease and deletes all of its keys in a single revision.
 type LeaseRevokeRequest struct {
-	// Of the lease.
+	// The id of the lease to revoke.
 	ID int64
 }
 
@@ -938,9 +938,9 @@ func (m *LeaseRevokeRequest) walk(c *coder) {
 	c.int(&m.ID)
 }
 
-// LeaseRevokeResponse: answers LeaseRevokeRequest.
+// LeaseRevokeResponse: the response to a LeaseRevokeRequest.
 type LeaseRevokeResponse struct {
-	// Where the store stood.
+	// The response header.
 	Header ResponseHeader
 }
 
@@ -950,11 +950,11 @@ func (m *LeaseRevokeResponse) walk(c *coder) {
 	c.message(&m.Header)
 }
 
-// LeaseTimeToLiveRequest: asks for the remaining TTL; answered by the leader's lessor, never proposed.
+// LeaseTimeToLiveRequest: returns a lease's remaining TTL. The leader's lessor handles this request without going through the log.
 type LeaseTimeToLiveRequest struct {
-	// Of the lease.
+	// The id of the lease to look up.
 	ID int64
-	// List the attached keys.
+	// If true, the response lists the keys attached to the lease.
 	Keys bool
 }
 
@@ -965,17 +965,17 @@ func (m *LeaseTimeToLiveRequest) walk(c *coder) {
 	c.bool(&m.Keys)
 }
 
-// LeaseTimeToLiveResponse: answers LeaseTimeToLiveRequest; ttl -1 = unknown or expired.
+// LeaseTimeToLiveResponse: the response to a LeaseTimeToLiveRequest. A `ttl` of -1 means that the lease has expired or does not exist.
 type LeaseTimeToLiveResponse struct {
-	// Where the store stood.
+	// The response header.
 	Header ResponseHeader
-	// As asked.
+	// The lease id from the request.
 	ID int64
-	// Remaining seconds; -1 = unknown or expired.
+	// The remaining TTL in seconds, or -1 if the lease has expired or does not exist.
 	TTL int64
-	// Seconds a keep-alive gives it.
+	// The granted TTL, in seconds. Each keep-alive resets the lease's remaining time to this value.
 	GrantedTTL int64
-	// Attached keys, if asked for.
+	// The keys attached to the lease, if they were requested.
 	Keys [][]byte
 }
 
@@ -989,29 +989,29 @@ func (m *LeaseTimeToLiveResponse) walk(c *coder) {
 	list(c, &m.Keys, (*coder).bytes)
 }
 
-// Limit: how much one user may use, or everybody together below a prefix. Either `user` or `prefix` is given; 0 means no limit.
+// Limit: the resource limits for a single user, or for a key prefix across all users. Set either `user` or `prefix`. In the numeric fields, 0 means unlimited.
 type Limit struct {
-	// Name of the user.
+	// The name of the user that the limit applies to.
 	User string
-	// What keys begin with; at most 470 bytes.
+	// The key prefix that the limit applies to, up to 470 bytes long.
 	Prefix []byte
-	// Requests a second, at each gateway.
+	// The maximum number of requests per second, per gateway.
 	Requests int64
-	// Open watchers, at each gateway.
+	// The maximum number of open watchers per gateway.
 	Watches int64
-	// Leases that the user was granted and that still exist; not for a prefix.
+	// The maximum number of leases that the user can hold at one time. Not available for prefixes.
 	Leases int64
-	// Keys below the prefix, or in the ranges that the roles of the user may write.
+	// The maximum number of keys under the prefix, or in the ranges that the user's roles can write to.
 	Keys int64
-	// Bytes of these keys and their newest values.
+	// The maximum total size, in bytes, of the keys covered by this limit and their current values.
 	StoredBytes int64
-	// Bytes that puts may write a second, at each gateway.
+	// The maximum number of bytes that puts can write per second, per gateway.
 	WriteRate int64
-	// Keys that one request of the user may visit; not for a prefix.
+	// The maximum number of keys that a single request from the user can scan. Not available for prefixes.
 	RequestKeys int64
-	// Bytes of keys and values in one response to the user; not for a prefix.
+	// The maximum total size, in bytes, of the keys and values in a single response to the user. Not available for prefixes.
 	ResponseBytes int64
-	// Open connections of the user, at each gateway; not for a prefix.
+	// The maximum number of connections that the user can have open per gateway. Not available for prefixes.
 	Connections int64
 }
 
@@ -1031,7 +1031,7 @@ func (m *Limit) walk(c *coder) {
 	c.int(&m.Connections)
 }
 
-// LimitListRequest: asks for all limits.
+// LimitListRequest: lists all limits.
 type LimitListRequest struct {
 }
 
@@ -1040,11 +1040,11 @@ func (*LimitListRequest) layout() layout { return layout{8, 0, 0} }
 func (*LimitListRequest) walk(c *coder) {
 }
 
-// LimitListResponse: answers LimitListRequest.
+// LimitListResponse: the response to a LimitListRequest.
 type LimitListResponse struct {
-	// Where the store stood.
+	// The response header.
 	Header ResponseHeader
-	// Users first, each kind sorted.
+	// The user limits followed by the prefix limits, with each group in sorted order.
 	Limits []LimitUse
 }
 
@@ -1055,9 +1055,9 @@ func (m *LimitListResponse) walk(c *coder) {
 	list(c, &m.Limits, part)
 }
 
-// LimitSetRequest: sets the limit of a user or a prefix, in place of an earlier one. See 5.9.
+// LimitSetRequest: sets the limit for a user or prefix, replacing any existing limit. See section 5.9.
 type LimitSetRequest struct {
-	// One without numbers removes the limit.
+	// The new limit. If all of its numeric fields are 0, the existing limit is removed.
 	Limit Limit
 }
 
@@ -1067,11 +1067,11 @@ func (m *LimitSetRequest) walk(c *coder) {
 	c.message(&m.Limit)
 }
 
-// LimitSetResponse: answers LimitSetRequest.
+// LimitSetResponse: the response to a LimitSetRequest.
 type LimitSetResponse struct {
-	// Where the store stood.
+	// The response header.
 	Header ResponseHeader
-	// The limit until now; nil: there was none.
+	// The previous limit, or nil if there was none.
 	Before *Limit
 }
 
@@ -1082,17 +1082,17 @@ func (m *LimitSetResponse) walk(c *coder) {
 	optional(c, &m.Before)
 }
 
-// LimitUse: a limit, and how much of it is used.
+// LimitUse: a limit and the current usage against it.
 type LimitUse struct {
-	// The limit.
+	// The configured limit.
 	Limit Limit
-	// Leases of the user, if they have a limit.
+	// The number of leases that the user holds. Reported only if leases are limited.
 	Leases int64
-	// Keys that count for the limit, if keys or bytes have a limit.
+	// The number of keys that count toward the limit. Reported only if keys or stored bytes are limited.
 	Keys int64
-	// Their bytes.
+	// The number of stored bytes that count toward the limit.
 	StoredBytes int64
-	// False: what was there before the limit is still being counted.
+	// Whether the usage counts are complete. False while data written before the limit was set is still being counted.
 	IsCounted bool
 }
 
@@ -1109,17 +1109,17 @@ func (m *LimitUse) walk(c *coder) {
 	c.bool(&m.IsCounted)
 }
 
-// ListedLease: a lease and its first keys.
+// ListedLease: a lease and the first few keys attached to it.
 type ListedLease struct {
-	// Of the lease.
+	// The lease id.
 	ID int64
-	// Seconds.
+	// The lease's granted TTL, in seconds.
 	GrantedTTL int64
-	// Its keys that the caller may read, at most 100.
+	// The number of attached keys that the caller is permitted to read, capped at 100.
 	Count int64
-	// Counting stopped early, so there may be more.
+	// Whether counting stopped early, in which case there may be more keys than `count` indicates.
 	IsPartial bool
-	// The first of them.
+	// The first few attached keys that the caller is permitted to read.
 	Keys [][]byte
 }
 
@@ -1133,19 +1133,19 @@ func (m *ListedLease) walk(c *coder) {
 	list(c, &m.Keys, (*coder).bytes)
 }
 
-// Member: one member of the cluster, as etcd's Member; stored by apply, and the context of a ConfChange.
+// Member: a cluster member, equivalent to etcd's Member. Internally, this message is also stored by the apply actor and used as the context of a ConfChange.
 type Member struct {
-	// Unsigned 64 bits.
+	// The member id, an unsigned 64-bit integer.
 	ID uint64
-	// Empty until the member has started once.
+	// The member's name. Empty until the member starts for the first time.
 	Name string
-	// Where other members reach it.
+	// The URLs that other members use to connect to this member.
 	PeerURLs []string
-	// URLs of the etcd API.
+	// The URLs on which the member serves the etcd API.
 	ClientURLs []string
-	// It does not vote.
+	// Whether the member is a learner (a non-voting member).
 	IsLearner bool
-	// URLs of the native protocol.
+	// The URLs on which the member serves the native protocol.
 	NativeURLs []string
 }
 
@@ -1160,11 +1160,11 @@ func (m *Member) walk(c *coder) {
 	list(c, &m.NativeURLs, (*coder).text)
 }
 
-// MemberAddRequest: adds a member; it has no name until it has started.
+// MemberAddRequest: adds a member to the cluster. The new member has no name until it starts.
 type MemberAddRequest struct {
-	// Where other members will reach it: 1 to 16, each `tcp://host:port` (or `http://`, which means the same but gives another id, or `https://`: with TLS).
+	// Between 1 and 16 URLs that other members will use to connect to the new member. Use `tcp://host:port`, or `https://` for TLS. The `http://` scheme is equivalent to `tcp://` but results in a different member id.
 	PeerURLs []string
-	// It gets the log and does not vote.
+	// If true, the member is added as a learner, which replicates the log but does not vote.
 	IsLearner bool
 }
 
@@ -1175,13 +1175,13 @@ func (m *MemberAddRequest) walk(c *coder) {
 	c.bool(&m.IsLearner)
 }
 
-// MemberAddResponse: answers MemberAddRequest once the change is applied at the member that was asked.
+// MemberAddResponse: the response to a MemberAddRequest. It is sent once the responding member has applied the change.
 type MemberAddResponse struct {
-	// Its revision is 0, as in etcd.
+	// The response header. As in etcd, its revision is 0.
 	Header ResponseHeader
-	// The new one.
+	// The newly added member.
 	Member Member
-	// All of them, sorted by id.
+	// All members of the cluster, including the new one, sorted by id.
 	Members []Member
 }
 
@@ -1193,9 +1193,9 @@ func (m *MemberAddResponse) walk(c *coder) {
 	list(c, &m.Members, part)
 }
 
-// MemberListRequest: lists the members.
+// MemberListRequest: lists the members of the cluster.
 type MemberListRequest struct {
-	// False: as the serving member knows it.
+	// Whether to perform a linearizable read. If false, the member returns its local view of the membership.
 	Linearizable bool
 }
 
@@ -1208,11 +1208,11 @@ func (m *MemberListRequest) walk(c *coder) {
 	c.bool(&m.Linearizable)
 }
 
-// MemberListResponse: answers MemberListRequest; sorted by id.
+// MemberListResponse: the response to a MemberListRequest.
 type MemberListResponse struct {
-	// Where the store stood.
+	// The response header.
 	Header ResponseHeader
-	// Sorted by id.
+	// All members of the cluster, sorted by id.
 	Members []Member
 }
 
@@ -1223,9 +1223,9 @@ func (m *MemberListResponse) walk(c *coder) {
 	list(c, &m.Members, part)
 }
 
-// MemberPromoteRequest: makes a voter of a learner that has caught up with the leader.
+// MemberPromoteRequest: promotes a learner to a voting member. The learner must have caught up with the leader.
 type MemberPromoteRequest struct {
-	// The learner.
+	// The id of the learner to promote.
 	ID uint64
 }
 
@@ -1235,11 +1235,11 @@ func (m *MemberPromoteRequest) walk(c *coder) {
 	c.uint(&m.ID)
 }
 
-// MemberPromoteResponse: answers MemberPromoteRequest once the change is applied at the member that was asked.
+// MemberPromoteResponse: the response to a MemberPromoteRequest. It is sent once the responding member has applied the change.
 type MemberPromoteResponse struct {
-	// Its revision is 0.
+	// The response header. Its revision is always 0.
 	Header ResponseHeader
-	// Sorted by id.
+	// All members of the cluster, sorted by id.
 	Members []Member
 }
 
@@ -1250,9 +1250,9 @@ func (m *MemberPromoteResponse) walk(c *coder) {
 	list(c, &m.Members, part)
 }
 
-// MemberRemoveRequest: removes a member for good: its id never comes back.
+// MemberRemoveRequest: permanently removes a member from the cluster. Its id is never reused.
 type MemberRemoveRequest struct {
-	// The member.
+	// The id of the member to remove.
 	ID uint64
 }
 
@@ -1262,11 +1262,11 @@ func (m *MemberRemoveRequest) walk(c *coder) {
 	c.uint(&m.ID)
 }
 
-// MemberRemoveResponse: answers MemberRemoveRequest once the change is applied at the member that was asked.
+// MemberRemoveResponse: the response to a MemberRemoveRequest. It is sent once the responding member has applied the change.
 type MemberRemoveResponse struct {
-	// Its revision is 0.
+	// The response header. Its revision is always 0.
 	Header ResponseHeader
-	// Who is left, sorted by id.
+	// The remaining members, sorted by id.
 	Members []Member
 }
 
@@ -1277,11 +1277,11 @@ func (m *MemberRemoveResponse) walk(c *coder) {
 	list(c, &m.Members, part)
 }
 
-// MemberUpdateRequest: tells the cluster where a member is reached from now on.
+// MemberUpdateRequest: updates a member's peer URLs.
 type MemberUpdateRequest struct {
-	// The member.
+	// The id of the member to update.
 	ID uint64
-	// As in MemberAddRequest.
+	// The new peer URLs, in the same format as in MemberAddRequest.
 	PeerURLs []string
 }
 
@@ -1292,11 +1292,11 @@ func (m *MemberUpdateRequest) walk(c *coder) {
 	list(c, &m.PeerURLs, (*coder).text)
 }
 
-// MemberUpdateResponse: answers MemberUpdateRequest once the change is applied at the member that was asked.
+// MemberUpdateResponse: the response to a MemberUpdateRequest. It is sent once the responding member has applied the change.
 type MemberUpdateResponse struct {
-	// Its revision is 0.
+	// The response header. Its revision is always 0.
 	Header ResponseHeader
-	// Sorted by id.
+	// All members of the cluster, sorted by id.
 	Members []Member
 }
 
@@ -1307,9 +1307,9 @@ func (m *MemberUpdateResponse) walk(c *coder) {
 	list(c, &m.Members, part)
 }
 
-// MoveLeaderRequest: transfers leadership; only the leader accepts it.
+// MoveLeaderRequest: transfers leadership to another member. This request must be sent to the leader.
 type MoveLeaderRequest struct {
-	// A voter that does not lead.
+	// The id of the new leader, which must be a voting member other than the current leader.
 	TargetID uint64
 }
 
@@ -1319,9 +1319,9 @@ func (m *MoveLeaderRequest) walk(c *coder) {
 	c.uint(&m.TargetID)
 }
 
-// MoveLeaderResponse: answers MoveLeaderRequest once the target leads.
+// MoveLeaderResponse: the response to a MoveLeaderRequest. It is sent once the target member has become the leader.
 type MoveLeaderResponse struct {
-	// Where the store stood.
+	// The response header.
 	Header ResponseHeader
 }
 
@@ -1331,9 +1331,9 @@ func (m *MoveLeaderResponse) walk(c *coder) {
 	c.message(&m.Header)
 }
 
-// OverviewRequest: asks the serving member for its verdict, the members' processes and the last hour; needs no leader. Since zetcd 0.3.0.
+// OverviewRequest: returns the responding member's health verdict, the status of each member's processes, and chart data for the last hour. Does not require a leader. Added in zetcd 0.3.0.
 type OverviewRequest struct {
-	// Only the points of the charts after this time, in seconds since 1970.
+	// A Unix time in seconds. Only chart data points after this time are returned.
 	Since int64
 }
 
@@ -1343,11 +1343,11 @@ func (m *OverviewRequest) walk(c *coder) {
 	c.int(&m.Since)
 }
 
-// OverviewResponse: answers OverviewRequest.
+// OverviewResponse: the response to an OverviewRequest.
 type OverviewResponse struct {
-	// Where the store stood.
+	// The response header.
 	Header ResponseHeader
-	// A JSON object; docs/console-api.md has its fields. Only the verdict while authentication is on and nobody has logged in.
+	// The overview, as a JSON object. See docs/console-api.md for its fields. If authentication is enabled and the caller has not logged in, it contains only the verdict.
 	Overview string
 }
 
@@ -1358,13 +1358,13 @@ func (m *OverviewResponse) walk(c *coder) {
 	c.text(&m.Overview)
 }
 
-// Permission: allows to read or write one key or a range.
+// Permission: grants read or write access to a single key or a range of keys.
 type Permission struct {
-	// What is allowed.
+	// The type of access to grant.
 	Type PermissionType
-	// First key; must not be empty.
+	// The key, or the first key in the range. Must not be empty.
 	Key []byte
-	// As in RangeRequest.
+	// The exclusive end of the range, with the same conventions as in RangeRequest.
 	RangeEnd []byte
 }
 
@@ -1376,19 +1376,19 @@ func (m *Permission) walk(c *coder) {
 	c.bytes(&m.RangeEnd)
 }
 
-// PutRequest: writes one key.
+// PutRequest: writes a single key.
 type PutRequest struct {
-	// Not empty.
+	// The key to write. Must not be empty.
 	Key []byte
 	// The new value.
 	Value []byte
-	// Lease to attach the key to; 0 = none.
+	// The id of the lease to attach the key to, or 0 for no lease.
 	Lease int64
-	// Return what the key held before.
+	// If true, the response includes the previous key-value pair.
 	PrevKV bool
-	// Keep the value; `value` must be empty and the key must exist.
+	// If true, the key keeps its current value. The key must exist, and `value` must be empty.
 	IgnoreValue bool
-	// Keep the lease; `lease` must be 0 and the key must exist.
+	// If true, the key keeps its current lease. The key must exist, and `lease` must be 0.
 	IgnoreLease bool
 }
 
@@ -1403,11 +1403,11 @@ func (m *PutRequest) walk(c *coder) {
 	c.bool(&m.IgnoreLease)
 }
 
-// PutResponse: answers PutRequest.
+// PutResponse: the response to a PutRequest.
 type PutResponse struct {
-	// Where the store stood.
+	// The response header.
 	Header ResponseHeader
-	// Only if asked for and there was one.
+	// The previous key-value pair, if it was requested and the key existed.
 	PrevKV *KeyValue
 }
 
@@ -1418,19 +1418,19 @@ func (m *PutResponse) walk(c *coder) {
 	optional(c, &m.PrevKV)
 }
 
-// PutTTLRequest: writes one key with a lease of its own. See 5.8.
+// PutTTLRequest: writes a single key and attaches it to its own lease. See section 5.8.
 type PutTTLRequest struct {
-	// Not empty.
+	// The key to write. Must not be empty.
 	Key []byte
 	// The new value.
 	Value []byte
-	// Seconds, at least 1; raised silently to the minimum TTL.
+	// The requested TTL in seconds, which must be at least 1. A value below the server's minimum TTL is silently raised to that minimum.
 	TTL int64
-	// Return what the key held before.
+	// If true, the response includes the previous key-value pair.
 	PrevKV bool
-	// Keep the value; `value` must be empty and the key must exist.
+	// If true, the key keeps its current value. The key must exist, and `value` must be empty.
 	IgnoreValue bool
-	// Id of the lease; 0 = the server chooses.
+	// The id to use for the lease, or 0 to let the server choose one.
 	ID int64
 }
 
@@ -1445,15 +1445,15 @@ func (m *PutTTLRequest) walk(c *coder) {
 	c.int(&m.ID)
 }
 
-// PutTTLResponse: answers PutTTLRequest.
+// PutTTLResponse: the response to a PutTTLRequest.
 type PutTTLResponse struct {
-	// Where the store stood.
+	// The response header.
 	Header ResponseHeader
-	// Id of the lease.
+	// The id of the key's lease.
 	ID int64
-	// Effective TTL in seconds.
+	// The TTL that was actually granted, in seconds.
 	TTL int64
-	// Only if asked for and there was one.
+	// The previous key-value pair, if it was requested and the key existed.
 	PrevKV *KeyValue
 }
 
@@ -1466,33 +1466,33 @@ func (m *PutTTLResponse) walk(c *coder) {
 	optional(c, &m.PrevKV)
 }
 
-// RangeRequest: reads a key or the range [key, range_end).
+// RangeRequest: reads a single key or all keys in the range [key, range_end).
 type RangeRequest struct {
-	// First key of the range.
+	// The key to read, or the first key in the range.
 	Key []byte
-	// Empty = one key; one zero byte = all keys from `key` on; else the first key behind the range. See 7.2.
+	// The exclusive end of the range. Leave it empty to select only `key`, or use a single zero byte to select all keys from `key` onward. See section 7.2.
 	RangeEnd []byte
-	// Keys returned at most; 0 (or less) = all.
+	// The maximum number of keys to return. If 0 or negative, there is no limit.
 	Limit int64
-	// 0 (or less) = current.
+	// The revision to read at. If 0 or negative, the current revision is used.
 	Revision int64
-	// Another value: `etcdserver: invalid sort option`.
+	// The order in which to sort the results. An unknown value fails with `etcdserver: invalid sort option`.
 	SortOrder SortOrder
-	// As `sort_order`.
+	// The field to sort the results by. An unknown value fails with `etcdserver: invalid sort option`.
 	SortTarget SortTarget
-	// Answer from local state, possibly old, without a quorum.
+	// If true, the member reads from its local store without contacting a quorum, so the result may be stale.
 	Serializable bool
-	// Leave the values empty.
+	// If true, keys are returned without their values.
 	KeysOnly bool
-	// Return `count` only.
+	// If true, only `count` is returned.
 	CountOnly bool
-	// Inclusive bounds, 0 = off.
+	// The inclusive lower bound on the mod revision of returned keys, or 0 for no bound.
 	MinModRevision int64
-	// As above.
+	// The inclusive upper bound on the mod revision of returned keys, or 0 for no bound.
 	MaxModRevision int64
-	// As above.
+	// The inclusive lower bound on the create revision of returned keys, or 0 for no bound.
 	MinCreateRevision int64
-	// As above.
+	// The inclusive upper bound on the create revision of returned keys, or 0 for no bound.
 	MaxCreateRevision int64
 }
 
@@ -1514,15 +1514,15 @@ func (m *RangeRequest) walk(c *coder) {
 	c.int(&m.MaxCreateRevision)
 }
 
-// RangeResponse: answers RangeRequest.
+// RangeResponse: the response to a RangeRequest.
 type RangeResponse struct {
-	// Where the store stood.
+	// The response header.
 	Header ResponseHeader
-	// The keys found; in a PARTIAL, the next of them.
+	// The matching key-value pairs. In a PARTIAL frame, this contains the next batch of results.
 	KVs []KeyValue
-	// The limit cut the result.
+	// Whether the results were truncated by `limit`.
 	More bool
-	// Keys in the range, ignoring limit and revision filters.
+	// The total number of keys in the range, regardless of the limit and revision filters.
 	Count int64
 }
 
@@ -1535,11 +1535,11 @@ func (m *RangeResponse) walk(c *coder) {
 	c.int(&m.Count)
 }
 
-// ResponseHeader: where the store stood. The cluster id and the member id are those of the session's WELCOME.
+// ResponseHeader: the store revision and Raft term at the time of a response. The cluster id and member id are provided in the session's WELCOME frame.
 type ResponseHeader struct {
-	// Current revision, or that of the change.
+	// The current store revision or, if the request made a change, the revision of that change.
 	Revision int64
-	// Raft term of the serving member.
+	// The responding member's Raft term.
 	RaftTerm int64
 }
 
@@ -1550,9 +1550,9 @@ func (m *ResponseHeader) walk(c *coder) {
 	c.int(&m.RaftTerm)
 }
 
-// RoleAddRequest: makes a role.
+// RoleAddRequest: creates a role.
 type RoleAddRequest struct {
-	// Name of the role.
+	// The role name.
 	Name string
 }
 
@@ -1562,9 +1562,9 @@ func (m *RoleAddRequest) walk(c *coder) {
 	c.text(&m.Name)
 }
 
-// RoleAddResponse: answers RoleAddRequest.
+// RoleAddResponse: the response to a RoleAddRequest.
 type RoleAddResponse struct {
-	// Where the store stood.
+	// The response header.
 	Header ResponseHeader
 }
 
@@ -1574,9 +1574,9 @@ func (m *RoleAddResponse) walk(c *coder) {
 	c.message(&m.Header)
 }
 
-// RoleDeleteRequest: deletes a role, and takes it from every user.
+// RoleDeleteRequest: deletes a role and revokes it from all users.
 type RoleDeleteRequest struct {
-	// Name of the role.
+	// The role name.
 	Role string
 }
 
@@ -1586,9 +1586,9 @@ func (m *RoleDeleteRequest) walk(c *coder) {
 	c.text(&m.Role)
 }
 
-// RoleDeleteResponse: answers RoleDeleteRequest.
+// RoleDeleteResponse: the response to a RoleDeleteRequest.
 type RoleDeleteResponse struct {
-	// Where the store stood.
+	// The response header.
 	Header ResponseHeader
 }
 
@@ -1598,9 +1598,9 @@ func (m *RoleDeleteResponse) walk(c *coder) {
 	c.message(&m.Header)
 }
 
-// RoleGetRequest: asks for the permissions of a role.
+// RoleGetRequest: returns the permissions granted to a role.
 type RoleGetRequest struct {
-	// Name of the role.
+	// The role name.
 	Role string
 }
 
@@ -1610,11 +1610,11 @@ func (m *RoleGetRequest) walk(c *coder) {
 	c.text(&m.Role)
 }
 
-// RoleGetResponse: answers RoleGetRequest.
+// RoleGetResponse: the response to a RoleGetRequest.
 type RoleGetResponse struct {
-	// Where the store stood.
+	// The response header.
 	Header ResponseHeader
-	// Sorted by key.
+	// The role's permissions, sorted by key.
 	Permissions []Permission
 }
 
@@ -1625,11 +1625,11 @@ func (m *RoleGetResponse) walk(c *coder) {
 	list(c, &m.Permissions, part)
 }
 
-// RoleGrantPermissionRequest: gives a permission to a role. It replaces one for the same range.
+// RoleGrantPermissionRequest: grants a permission to a role, replacing any existing permission for the same range.
 type RoleGrantPermissionRequest struct {
-	// Name of the role.
+	// The role name.
 	Name string
-	// What is allowed; must not be nil.
+	// The permission to grant. Must not be nil.
 	Permission *Permission
 }
 
@@ -1640,9 +1640,9 @@ func (m *RoleGrantPermissionRequest) walk(c *coder) {
 	optional(c, &m.Permission)
 }
 
-// RoleGrantPermissionResponse: answers RoleGrantPermissionRequest.
+// RoleGrantPermissionResponse: the response to a RoleGrantPermissionRequest.
 type RoleGrantPermissionResponse struct {
-	// Where the store stood.
+	// The response header.
 	Header ResponseHeader
 }
 
@@ -1652,7 +1652,7 @@ func (m *RoleGrantPermissionResponse) walk(c *coder) {
 	c.message(&m.Header)
 }
 
-// RoleListRequest: asks for the names of all roles.
+// RoleListRequest: lists the names of all roles.
 type RoleListRequest struct {
 }
 
@@ -1661,11 +1661,11 @@ func (*RoleListRequest) layout() layout { return layout{27, 0, 0} }
 func (*RoleListRequest) walk(c *coder) {
 }
 
-// RoleListResponse: answers RoleListRequest.
+// RoleListResponse: the response to a RoleListRequest.
 type RoleListResponse struct {
-	// Where the store stood.
+	// The response header.
 	Header ResponseHeader
-	// Names, sorted.
+	// The role names, in sorted order.
 	Roles []string
 }
 
@@ -1676,13 +1676,13 @@ func (m *RoleListResponse) walk(c *coder) {
 	list(c, &m.Roles, (*coder).text)
 }
 
-// RoleRevokePermissionRequest: takes the permission for exactly this range from a role.
+// RoleRevokePermissionRequest: revokes a permission from a role. The range must exactly match the one that was granted.
 type RoleRevokePermissionRequest struct {
-	// Name of the role.
+	// The role name.
 	Role string
-	// As it was granted.
+	// The key that was specified when the permission was granted.
 	Key []byte
-	// As it was granted.
+	// The range end that was specified when the permission was granted.
 	RangeEnd []byte
 }
 
@@ -1694,9 +1694,9 @@ func (m *RoleRevokePermissionRequest) walk(c *coder) {
 	c.bytes(&m.RangeEnd)
 }
 
-// RoleRevokePermissionResponse: answers RoleRevokePermissionRequest.
+// RoleRevokePermissionResponse: the response to a RoleRevokePermissionRequest.
 type RoleRevokePermissionResponse struct {
-	// Where the store stood.
+	// The response header.
 	Header ResponseHeader
 }
 
@@ -1706,21 +1706,21 @@ func (m *RoleRevokePermissionResponse) walk(c *coder) {
 	c.message(&m.Header)
 }
 
-// SearchRequest: asks for the keys that contain a text, as far as the caller may read them. Since zetcd 0.4.0.
+// SearchRequest: searches for keys that contain a substring, omitting keys that the caller is not permitted to read. Added in zetcd 0.4.0.
 type SearchRequest struct {
-	// Empty = all keys.
+	// The prefix to search under, or empty for the entire keyspace.
 	Prefix []byte
-	// At most 1,024 bytes. Only keys that have this anywhere behind the prefix.
+	// The substring to search for, up to 1,024 bytes long. It can appear anywhere in the key after the prefix.
 	Contains []byte
-	// Also keys that are deleted, until a compaction removes them.
+	// If true, the results include deleted keys that have not been compacted yet.
 	Deleted bool
-	// `next` of the previous page.
+	// The `next` value from the previous page.
 	Start []byte
-	// At most 500; 0 = 100.
+	// The maximum number of results per page, up to 500. If 0, the default of 100 is used.
 	Limit int64
-	// 0 = each key as it is when its turn comes.
+	// The revision to read at. If 0, each key is read in whatever state it is in when the search reaches it.
 	Revision int64
-	// Answer from this member's store, which may be old.
+	// If true, the member reads from its local store, so the result may be stale.
 	Serializable bool
 }
 
@@ -1736,17 +1736,17 @@ func (m *SearchRequest) walk(c *coder) {
 	c.bool(&m.Serializable)
 }
 
-// SearchResponse: answers SearchRequest. A page that is not the last may be empty.
+// SearchResponse: the response to a SearchRequest. A page can have no results even if more pages follow.
 type SearchResponse struct {
-	// Where the store stood.
+	// The response header.
 	Header ResponseHeader
-	// In the order of their first 470 bytes.
+	// The matching keys, sorted by their first 470 bytes.
 	Keys []FoundKey
-	// Keys that this page has looked at.
+	// The number of keys that were scanned to produce this page.
 	Searched int64
-	// Where the next page starts; it is no key. Empty = this is the last page.
+	// An opaque cursor (not a key) to pass as `start` for the next page, or empty if this is the last page.
 	Next []byte
-	// An estimate of the live keys on later pages.
+	// The estimated number of live keys that remain to be scanned on later pages.
 	KeysLeft int64
 }
 
@@ -1760,17 +1760,17 @@ func (m *SearchResponse) walk(c *coder) {
 	c.int(&m.KeysLeft)
 }
 
-// SizesRequest: asks how many keys and bytes each child of a prefix has, as far as the caller may read them. Since zetcd 0.4.0.
+// SizesRequest: returns the key count and size of each child of a prefix, counting only keys that the caller is permitted to read. Added in zetcd 0.4.0.
 type SizesRequest struct {
-	// Empty = all keys.
+	// The prefix to measure, or empty for the entire keyspace.
 	Prefix []byte
-	// At most 8 bytes. Keys that have it behind the prefix count as one longer prefix; empty = every key is a child.
+	// The separator between levels, up to 8 bytes long. Keys that contain the separator after the prefix are grouped under a longer prefix. If empty, each key is a separate child.
 	Separator []byte
-	// `next` of the previous page.
+	// The `next` value from the previous page.
 	Start []byte
-	// List only children with more bytes than this, live and history together.
+	// A size threshold in bytes. Only children whose live data and history together exceed it are listed.
 	LargerThan int64
-	// Answer from this member's store, which may be old.
+	// If true, the member reads from its local store, so the result may be stale.
 	Serializable bool
 }
 
@@ -1784,19 +1784,19 @@ func (m *SizesRequest) walk(c *coder) {
 	c.bool(&m.Serializable)
 }
 
-// SizesResponse: answers SizesRequest. The pages add up to the whole.
+// SizesResponse: the response to a SizesRequest. Sum the results from all pages to get the overall totals.
 type SizesResponse struct {
-	// Where the store stood.
+	// The response header.
 	Header ResponseHeader
-	// Of all children of this page, listed or not.
+	// The totals for all children covered by this page, including those that are not listed.
 	Total ChildSize
-	// In the order of the keys. The first and the last are listed at any size: other pages may have more of them.
+	// The children, in key order. The first and last are listed regardless of size, because they may continue on other pages.
 	Children []ChildSize
-	// Children of this page, listed or not.
+	// The number of children covered by this page, including those that are not listed.
 	ChildCount int64
-	// Where the next page starts; it is no key. Empty = this is the last page.
+	// An opaque cursor (not a key) to pass as `start` for the next page, or empty if this is the last page.
 	Next []byte
-	// An estimate of the live keys on later pages.
+	// The estimated number of live keys that remain to be scanned on later pages.
 	KeysLeft int64
 }
 
@@ -1811,11 +1811,11 @@ func (m *SizesResponse) walk(c *coder) {
 	c.int(&m.KeysLeft)
 }
 
-// SnapshotReadRequest: reads a part of a snapshot of the serving member. The first request, with id 0, makes the snapshot and is answered when it is whole; each further one names it and the bytes read so far. All go to one session's member. The parts, put together, are a snapshot file of etcd: a bbolt database, and the SHA-256 of it in the last 32 bytes. A snapshot that nobody reads on for 60 s is dropped.
+// SnapshotReadRequest: reads one part of a snapshot of the responding member's store. The first request uses id 0 to create the snapshot, and the server responds once the snapshot is complete. Each subsequent request specifies the snapshot id and the number of bytes read so far. All requests must be sent to the same member. When concatenated, the parts form an etcd snapshot file, which is a bbolt database followed by its 32-byte SHA-256 hash. The snapshot is discarded if it is not read for 60 s.
 type SnapshotReadRequest struct {
-	// 0 = begin one.
+	// The snapshot id, or 0 to create a new snapshot.
 	ID int64
-	// Bytes read so far.
+	// The number of bytes read so far.
 	Offset int64
 }
 
@@ -1826,17 +1826,17 @@ func (m *SnapshotReadRequest) walk(c *coder) {
 	c.int(&m.Offset)
 }
 
-// SnapshotReadResponse: answers SnapshotReadRequest; the snapshot is gone once its last part has been sent.
+// SnapshotReadResponse: the response to a SnapshotReadRequest. The server discards the snapshot after sending its last part.
 type SnapshotReadResponse struct {
-	// Where the store stood.
+	// The response header.
 	Header ResponseHeader
-	// Names the snapshot in the requests that follow.
+	// The snapshot id to use in subsequent requests.
 	ID int64
-	// Bytes of the whole file, the SHA-256 at its end included.
+	// The total size of the snapshot file in bytes, including the trailing SHA-256 hash.
 	TotalBytes int64
-	// The bytes at the offset, at most 256 KiB.
+	// Up to 256 KiB of snapshot data, starting at the requested offset.
 	Blob []byte
-	// Version of what is in the file, as etcd names it.
+	// The snapshot's storage version, expressed as an etcd version number.
 	Version string
 }
 
@@ -1850,7 +1850,7 @@ func (m *SnapshotReadResponse) walk(c *coder) {
 	c.text(&m.Version)
 }
 
-// StatusRequest: asks the serving member for its own status; needs no leader.
+// StatusRequest: returns the status of the responding member. Does not require a leader.
 type StatusRequest struct {
 }
 
@@ -1859,31 +1859,31 @@ func (*StatusRequest) layout() layout { return layout{31, 0, 0} }
 func (*StatusRequest) walk(c *coder) {
 }
 
-// StatusResponse: answers StatusRequest.
+// StatusResponse: the response to a StatusRequest.
 type StatusResponse struct {
-	// Where the store stood.
+	// The response header.
 	Header ResponseHeader
-	// Version of the server.
+	// The server version.
 	Version string
-	// Bytes of the LMDB file.
+	// The size of the LMDB file, in bytes.
 	DBSize int64
-	// 0 = no leader known.
+	// The leader's member id, or 0 if there is no known leader.
 	Leader uint64
-	// Committed index.
+	// The member's Raft commit index.
 	RaftIndex int64
-	// Current term.
+	// The member's current Raft term.
 	RaftTerm int64
-	// Last applied index.
+	// The index of the last log entry that the member has applied.
 	RaftAppliedIndex int64
-	// `etcdserver: no leader`, and each alarm that is on: `memberID:7 alarm:CORRUPT `.
+	// The member's current errors: `etcdserver: no leader` if there is no leader, and an entry such as `memberID:7 alarm:CORRUPT ` for each active alarm.
 	Errors []string
-	// Bytes of pages in use.
+	// The total size of the database pages in use, in bytes.
 	DBSizeInUse int64
-	// The member does not vote.
+	// Whether the member is a learner (a non-voting member).
 	IsLearner bool
-	// Version of the tables.
+	// The storage schema version.
 	StorageVersion string
-	// Bytes; 0 = no limit.
+	// The storage quota in bytes, or 0 if there is no quota.
 	DBSizeQuota int64
 }
 
@@ -1904,7 +1904,7 @@ func (m *StatusResponse) walk(c *coder) {
 	c.int(&m.DBSizeQuota)
 }
 
-// TopRequest: asks who has used the cluster in the last minute; for administrators, needs no leader. Since zetcd 0.4.0.
+// TopRequest: reports which clients have used the cluster in the last minute. Restricted to administrators. Does not require a leader. Added in zetcd 0.4.0.
 type TopRequest struct {
 }
 
@@ -1913,11 +1913,11 @@ func (*TopRequest) layout() layout { return layout{56, 0, 0} }
 func (*TopRequest) walk(c *coder) {
 }
 
-// TopResponse: answers TopRequest.
+// TopResponse: the response to a TopRequest.
 type TopResponse struct {
-	// Where the store stood.
+	// The response header.
 	Header ResponseHeader
-	// A JSON object; docs/monitoring.md has its fields.
+	// The traffic statistics, as a JSON object. See docs/monitoring.md for its fields.
 	Top string
 }
 
@@ -1928,13 +1928,13 @@ func (m *TopResponse) walk(c *coder) {
 	c.text(&m.Top)
 }
 
-// TxnRequest: compares, then executes one of two lists of operations atomically.
+// TxnRequest: atomically evaluates a list of conditions and executes one of two lists of operations, depending on the result.
 type TxnRequest struct {
-	// All must hold for `success`; evaluated before any operation.
+	// The conditions that must all be true for `success` to run. They are evaluated before any operation is executed.
 	Compare []Compare
-	// Operations if they hold, each tagged.
+	// The operations to execute if all conditions are true. Each is encoded as a tagged message.
 	Success []Operation
-	// Operations if they do not.
+	// The operations to execute if any condition is false.
 	Failure []Operation
 }
 
@@ -1946,13 +1946,13 @@ func (m *TxnRequest) walk(c *coder) {
 	list(c, &m.Failure, tagged)
 }
 
-// TxnResponse: answers TxnRequest; one response for each operation of the executed branch.
+// TxnResponse: the response to a TxnRequest. It contains one response for each operation in the branch that was executed.
 type TxnResponse struct {
-	// Where the store stood.
+	// The response header.
 	Header ResponseHeader
-	// Whether all compares held.
+	// Whether all conditions were true.
 	Succeeded bool
-	// Tagged responses of the executed operations, in order.
+	// The responses to the executed operations, in order. Each is encoded as a tagged message.
 	Responses []OperationResponse
 }
 
@@ -1964,15 +1964,15 @@ func (m *TxnResponse) walk(c *coder) {
 	list(c, &m.Responses, tagged)
 }
 
-// UserAddRequest: makes a user.
+// UserAddRequest: creates a user.
 type UserAddRequest struct {
-	// Name of the user.
+	// The user name.
 	Name string
-	// Unencrypted; at most 72 bytes.
+	// The password, in plaintext. Must be at most 72 bytes long.
 	Password string
-	// The user logs in by certificate only.
+	// If true, the user has no password and must authenticate with a certificate or CURVE key.
 	NoPassword bool
-	// Void: the server hashes the password.
+	// Ignored. The server hashes the password itself.
 	PasswordHash []byte
 }
 
@@ -1985,9 +1985,9 @@ func (m *UserAddRequest) walk(c *coder) {
 	c.bytes(&m.PasswordHash)
 }
 
-// UserAddResponse: answers UserAddRequest.
+// UserAddResponse: the response to a UserAddRequest.
 type UserAddResponse struct {
-	// Where the store stood.
+	// The response header.
 	Header ResponseHeader
 }
 
@@ -1997,13 +1997,13 @@ func (m *UserAddResponse) walk(c *coder) {
 	c.message(&m.Header)
 }
 
-// UserChangePasswordRequest: gives a user another password. The user's earlier tokens become void.
+// UserChangePasswordRequest: changes a user's password and invalidates the user's existing tokens.
 type UserChangePasswordRequest struct {
-	// Name of the user.
+	// The user name.
 	Name string
-	// Unencrypted; at most 72 bytes.
+	// The new password, in plaintext. Must be at most 72 bytes long.
 	Password string
-	// A hash of bcrypt; counts if `password` is empty.
+	// A bcrypt hash of the new password. Used only if `password` is empty.
 	PasswordHash []byte
 }
 
@@ -2015,9 +2015,9 @@ func (m *UserChangePasswordRequest) walk(c *coder) {
 	c.bytes(&m.PasswordHash)
 }
 
-// UserChangePasswordResponse: answers UserChangePasswordRequest.
+// UserChangePasswordResponse: the response to a UserChangePasswordRequest.
 type UserChangePasswordResponse struct {
-	// Where the store stood.
+	// The response header.
 	Header ResponseHeader
 }
 
@@ -2029,7 +2029,7 @@ func (m *UserChangePasswordResponse) walk(c *coder) {
 
 // UserDeleteRequest: deletes a user.
 type UserDeleteRequest struct {
-	// Name of the user.
+	// The user name.
 	Name string
 }
 
@@ -2039,9 +2039,9 @@ func (m *UserDeleteRequest) walk(c *coder) {
 	c.text(&m.Name)
 }
 
-// UserDeleteResponse: answers UserDeleteRequest.
+// UserDeleteResponse: the response to a UserDeleteRequest.
 type UserDeleteResponse struct {
-	// Where the store stood.
+	// The response header.
 	Header ResponseHeader
 }
 
@@ -2051,9 +2051,9 @@ func (m *UserDeleteResponse) walk(c *coder) {
 	c.message(&m.Header)
 }
 
-// UserGetRequest: asks for the roles of a user.
+// UserGetRequest: returns the roles granted to a user.
 type UserGetRequest struct {
-	// Name of the user.
+	// The user name.
 	Name string
 }
 
@@ -2063,11 +2063,11 @@ func (m *UserGetRequest) walk(c *coder) {
 	c.text(&m.Name)
 }
 
-// UserGetResponse: answers UserGetRequest.
+// UserGetResponse: the response to a UserGetRequest.
 type UserGetResponse struct {
-	// Where the store stood.
+	// The response header.
 	Header ResponseHeader
-	// Names, sorted.
+	// The names of the user's roles, in sorted order.
 	Roles []string
 }
 
@@ -2078,11 +2078,11 @@ func (m *UserGetResponse) walk(c *coder) {
 	list(c, &m.Roles, (*coder).text)
 }
 
-// UserGrantRoleRequest: gives a role to a user.
+// UserGrantRoleRequest: grants a role to a user.
 type UserGrantRoleRequest struct {
-	// Name of the user.
+	// The user name.
 	User string
-	// Name of the role.
+	// The role name.
 	Role string
 }
 
@@ -2093,9 +2093,9 @@ func (m *UserGrantRoleRequest) walk(c *coder) {
 	c.text(&m.Role)
 }
 
-// UserGrantRoleResponse: answers UserGrantRoleRequest.
+// UserGrantRoleResponse: the response to a UserGrantRoleRequest.
 type UserGrantRoleResponse struct {
-	// Where the store stood.
+	// The response header.
 	Header ResponseHeader
 }
 
@@ -2105,7 +2105,7 @@ func (m *UserGrantRoleResponse) walk(c *coder) {
 	c.message(&m.Header)
 }
 
-// UserListRequest: asks for the names of all users.
+// UserListRequest: lists the names of all users.
 type UserListRequest struct {
 }
 
@@ -2114,11 +2114,11 @@ func (*UserListRequest) layout() layout { return layout{50, 0, 0} }
 func (*UserListRequest) walk(c *coder) {
 }
 
-// UserListResponse: answers UserListRequest.
+// UserListResponse: the response to a UserListRequest.
 type UserListResponse struct {
-	// Where the store stood.
+	// The response header.
 	Header ResponseHeader
-	// Names, sorted.
+	// The user names, in sorted order.
 	Users []string
 }
 
@@ -2129,11 +2129,11 @@ func (m *UserListResponse) walk(c *coder) {
 	list(c, &m.Users, (*coder).text)
 }
 
-// UserRevokeRoleRequest: takes a role from a user.
+// UserRevokeRoleRequest: revokes a role from a user.
 type UserRevokeRoleRequest struct {
-	// Name of the user.
+	// The user name.
 	Name string
-	// Name of the role.
+	// The role name.
 	Role string
 }
 
@@ -2144,9 +2144,9 @@ func (m *UserRevokeRoleRequest) walk(c *coder) {
 	c.text(&m.Role)
 }
 
-// UserRevokeRoleResponse: answers UserRevokeRoleRequest.
+// UserRevokeRoleResponse: the response to a UserRevokeRoleRequest.
 type UserRevokeRoleResponse struct {
-	// Where the store stood.
+	// The response header.
 	Header ResponseHeader
 }
 
@@ -2156,11 +2156,11 @@ func (m *UserRevokeRoleResponse) walk(c *coder) {
 	c.message(&m.Header)
 }
 
-// watchCancelRequest: removes a watcher; an unknown id is ignored, as in etcd.
+// watchCancelRequest: cancels a watcher. As in etcd, the request is ignored if the watcher does not exist.
 type watchCancelRequest struct {
-	// Must equal the request id of the frame.
+	// The id of the watch stream. Must match the frame's request id.
 	StreamID uint64
-	// Of the watcher; an unknown one is ignored.
+	// The id of the watcher to cancel. Unknown ids are ignored.
 	WatchID int64
 }
 
@@ -2171,9 +2171,9 @@ func (m *watchCancelRequest) walk(c *coder) {
 	c.int(&m.WatchID)
 }
 
-// watchCloseRequest: ends a stream and all its watchers; nothing is sent on it afterwards.
+// watchCloseRequest: closes a watch stream and cancels all of its watchers. No further messages are sent on the stream.
 type watchCloseRequest struct {
-	// Must equal the request id of the frame.
+	// The id of the watch stream. Must match the frame's request id.
 	StreamID uint64
 }
 
@@ -2183,27 +2183,27 @@ func (m *watchCloseRequest) walk(c *coder) {
 	c.uint(&m.StreamID)
 }
 
-// watchCreateRequest: adds a watcher to a stream; opens the stream when it is its first request.
+// watchCreateRequest: adds a watcher to a stream. If this is the first request on the stream, it also opens the stream.
 type watchCreateRequest struct {
-	// Must equal the request id of the frame.
+	// The id of the watch stream. Must match the frame's request id.
 	StreamID uint64
-	// First key; empty = every key from the first possible one.
+	// The key to watch, or the first key in the range. If empty, the range starts at the lowest possible key.
 	Key []byte
-	// As in RangeRequest.
+	// The exclusive end of the range, with the same conventions as in RangeRequest.
 	RangeEnd []byte
-	// 0 = from the next revision on.
+	// The revision to start watching from, or 0 to start at the next revision.
 	StartRevision int64
-	// Send progress also when nothing happens.
+	// If true, the server sends progress notifications even when there are no events.
 	ProgressNotify bool
-	// Events not wanted.
+	// The event types to filter out.
 	Filters []WatchFilter
-	// Send what a key held before each event.
+	// If true, each event includes the previous key-value pair.
 	PrevKV bool
-	// 0 = the server chooses.
+	// The id to use for the watcher, or 0 to let the server choose one.
 	WatchID int64
-	// Large responses may be split.
+	// If true, the server may split large responses into fragments.
 	Fragment bool
-	// End the stream when the member has no leader. See 6.6.
+	// If true, the stream is closed when the member has no leader. See section 6.6.
 	NeedLeader bool
 }
 
@@ -2222,13 +2222,13 @@ func (m *watchCreateRequest) walk(c *coder) {
 	c.bool(&m.NeedLeader)
 }
 
-// watchCredit: allows the server to send this much more on a stream; a stream begins with the credit of 6.4.
+// watchCredit: grants the server additional flow-control credit on a watch stream. See section 6.4 for a stream's initial credit.
 type watchCredit struct {
-	// Must equal the request id of the frame.
+	// The id of the watch stream. Must match the frame's request id.
 	StreamID uint64
-	// `WatchResponse` messages.
+	// The number of additional `WatchResponse` messages that the server may send.
 	Messages int64
-	// Bytes of their bodies.
+	// The number of additional bytes that the server may send, counting only message bodies.
 	Bytes int64
 }
 
@@ -2240,9 +2240,9 @@ func (m *watchCredit) walk(c *coder) {
 	c.int(&m.Bytes)
 }
 
-// watchProgressRequest: asks for a progress notification of a whole stream.
+// watchProgressRequest: requests a progress notification for an entire watch stream.
 type watchProgressRequest struct {
-	// Must equal the request id of the frame.
+	// The id of the watch stream. Must match the frame's request id.
 	StreamID uint64
 }
 
@@ -2252,25 +2252,25 @@ func (m *watchProgressRequest) walk(c *coder) {
 	c.uint(&m.StreamID)
 }
 
-// WatchResponse: everything the server says on a watch stream.
+// WatchResponse: the message that the server uses for all events and notifications on a watch stream.
 type WatchResponse struct {
-	// Where the store stood.
+	// The response header.
 	Header ResponseHeader
-	// Counts the messages of the stream from 1; a gap means loss: reconnect and resume by revision.
+	// The message's sequence number within the stream, starting at 1. A gap means that messages were lost, in which case the client should reconnect and resume each watcher by revision. See section 6.5.
 	Sequence int64
-	// -1 = the whole stream (progress), or a watcher that never existed (refused creation).
+	// The id of the watcher. It is -1 in a progress notification for the entire stream, and in the response to a rejected create request.
 	WatchID int64
-	// First response of a new watcher.
+	// Whether this is the first response for a new watcher.
 	Created bool
-	// Last response of a watcher; with `created`: it never existed.
+	// Whether this is the final response for the watcher. If `created` is also set, the create request was rejected.
 	Canceled bool
-	// Not 0: the history needed is gone; a new watcher can start here.
+	// If nonzero, the history that the watcher needs has been compacted. A new watcher can start from this revision.
 	CompactRevision int64
-	// See 6.2.
+	// The reason the watcher was canceled. See section 6.2.
 	CancelReason string
-	// More fragments of the same revision follow.
+	// Whether more fragments of the same revision will follow.
 	Fragment bool
-	// In revision order.
+	// The events, in revision order.
 	Events []Event
 }
 
@@ -2288,33 +2288,33 @@ func (m *WatchResponse) walk(c *coder) {
 	list(c, &m.Events, part)
 }
 
-// welcome: accepts a session and states the limits the client must keep.
+// welcome: accepts a session and specifies the limits that the client must observe.
 type welcome struct {
-	// The highest minor version both sides speak; counts for the session.
+	// The minor protocol version for this session, which is the highest version that both sides support.
 	Minor int64
-	// Features the server has.
+	// The optional features that the server supports.
 	Features []string
-	// Id of the cluster, unsigned 64 bits.
+	// The cluster id, an unsigned 64-bit integer.
 	ClusterID uint64
-	// Id of the serving member, unsigned 64 bits.
+	// The id of the responding member, an unsigned 64-bit integer.
 	MemberID uint64
-	// Its name, for people.
+	// The human-readable name of the responding member.
 	MemberName string
-	// Unique among the sessions of the gateway; for logs.
+	// The session id, for use in logs. It is unique within the gateway.
 	SessionID int64
-	// For example `0.1.0`.
+	// The server version, such as `0.1.0`.
 	ServerVersion string
-	// Largest body of a REQ, in bytes.
+	// The maximum size of a REQ body, in bytes.
 	RequestBytesMax int64
-	// Operations of a transaction.
+	// The maximum number of operations in a transaction.
 	TxnOpsMax int64
-	// Requests the client may have unanswered.
+	// The maximum number of requests that the client may have in flight.
 	RequestsInflightMax int64
-	// Silence, in milliseconds, after which a side sends a PING.
+	// How long either side waits without receiving anything before it sends a PING, in milliseconds.
 	PingIntervalMS int64
-	// Silence, in milliseconds, after which either side gives the session up.
+	// How long either side waits without receiving anything before it abandons the session, in milliseconds.
 	DeadAfterMS int64
-	// Opaque, at most 64 bytes; names this session in a FenceRequest. Empty = its writes cannot be fenced.
+	// An opaque value of up to 64 bytes that identifies this session in a FenceRequest. Empty if the session's writes cannot be fenced.
 	FenceSecret []byte
 }
 

@@ -5,10 +5,11 @@ import (
 	"time"
 )
 
-// pulse tells whether both sides of a session live.
+// pulse tracks whether both ends of a session are alive.
 //
-// A process that has slept (its machine was suspended, say) may not know that its session has ended. Until
-// the member has answered a PING sent since, no change should be risked on that session.
+// A process that was paused (for example, because its machine was suspended) may not know that its session has been
+// closed. It should not send writes on that session until the member has responded to a PING that was sent after the
+// pause.
 type pulse struct {
 	interval  time.Duration // silence after which a side pings
 	deadAfter time.Duration // silence after which it gives the session up
@@ -26,14 +27,15 @@ func newPulse(limits *welcome, now time.Time) pulse {
 	return p
 }
 
-// milliseconds returns a time that a member has named, cut to what a timer can use.
+// milliseconds converts a millisecond count received from a member to a Duration, clamped to a range that is safe
+// for timers.
 func milliseconds(ms int64) time.Duration {
 	return time.Duration(min(max(ms, 0), math.MaxInt32)) * time.Millisecond
 }
 
-// turn notes that the process is awake. It returns true if it was not for too long.
+// turn records that the process is running, and reports whether it has just resumed from a long pause.
 func (p *pulse) turn(now time.Time) bool {
-	// Go's own clock stands still while a machine is suspended, the wall clock does not.
+	// Check the wall clock too, because Go's monotonic clock stops while the machine is suspended.
 	gap := max(now.Sub(p.lastTurn), now.Round(0).Sub(p.lastTurn.Round(0)))
 	p.lastTurn = now
 	if gap < p.deadAfter-p.interval/2 {
@@ -55,7 +57,8 @@ func (p *pulse) answered(ping uint64) {
 	}
 }
 
-// watchSilence pings a member that is silent, and leaves it when it stays so. It keeps idle watches up to date too.
+// watchSilence pings the member when the connection goes quiet, and disconnects if the member does not respond. It
+// also keeps idle watches up to date.
 func (s *session) watchSilence() {
 	ticker := time.NewTicker(max(s.pulse.interval/2, time.Millisecond))
 	defer ticker.Stop()
@@ -96,7 +99,7 @@ func (s *session) checkPulse(now time.Time) {
 	}
 }
 
-// isDoubtful says whether the member may have given the session up while this process slept.
+// isDoubtful reports whether the member may have dropped the session while this process was paused.
 func (s *session) isDoubtful(now time.Time) bool {
 	return s.pulse.turn(now) || s.pulse.doubt != 0
 }

@@ -12,31 +12,33 @@ import (
 )
 
 const (
-	// Refusals for want of a leader, without an answer between them, after which another member is tried.
+	// The client tries another member after this many consecutive requests are rejected because there is no leader.
 	unavailableMax = 3
-	// A session is kept at least for this time before it is given up for such reasons.
+	// The minimum age of a session before the client may abandon it because the member is not serving requests.
 	moveInterval = time.Second
-	// New requests wait while so many bytes have not gone out yet.
+	// New requests block while this many bytes are waiting to be sent.
 	unsentBytesMax = 16 << 20
-	// What a client says when it leaves may take this long.
+	// The time allowed for sending the final frames when the client disconnects.
 	farewellTime = 200 * time.Millisecond
-	// After a write has failed, reading the rest may take this long.
+	// The time allowed for reading the remaining frames after a socket write fails.
 	lastFramesTime = time.Second
 
 	maxDeadlineMS = math.MaxUint32
 )
 
-// session is one connection to one member, from WELCOME on. Client.mu guards all but the first fields.
+// session represents a connection to one member after the WELCOME frame has been received. All but the first few
+// fields are guarded by Client.mu.
 //
-// Three goroutines serve it: one reads, one writes, and one watches for silence. All end after finish.
+// Each session runs three goroutines: a reader, a writer, and one that detects an unresponsive member. They all exit
+// after finish is called.
 type session struct {
 	client *Client
 	member int // its position in Config.Endpoints
 	peer   *zmtp.Conn
 	limits *welcome
-	// slots has an element for each unanswered request.
+	// slots contains one element for each in-flight request.
 	slots chan struct{}
-	// done is closed when the session has ended; err says why.
+	// done is closed when the session ends. err then holds the reason.
 	done chan struct{}
 	err  error
 
@@ -47,17 +49,17 @@ type session struct {
 	wake    chan struct{} // tells the writer that there is something
 	drained chan struct{} // closed, and made anew, when unsent was too long and no longer is
 
-	// What rule 15.2 needs: when to leave a member that lives.
+	// State used to decide when to switch away from a member that is still alive (protocol section 15.2).
 	readyAt     time.Time
 	lastAnswer  time.Time
 	unavailable int
 	mutations   int // unanswered
-	// learnerRefusal is set if the member is a learner. It gets no further request, and is left once it has
-	// answered every write.
+	// learnerRefusal is set if the member is a learner. The client sends no more requests to a learner, and disconnects
+	// once all in-flight writes have received a response.
 	learnerRefusal *Error
 
 	pulse pulse
-	// loginID is the request of the newest log-in. Earlier ones were sent with an older token.
+	// loginID is the id of the latest login request. Requests with lower ids were sent with an older token.
 	loginID   uint64
 	loggingIn chan struct{} // has an element while somebody logs in
 }
@@ -87,7 +89,8 @@ func (c *Client) newSession(member int, peer *zmtp.Conn, limits *welcome) *sessi
 	return s
 }
 
-// finish ends the session for err. Farewell lets the writer send what there is first.
+// finish closes the session with err as the reason. If farewell is true, the writer first flushes any buffered
+// frames.
 func (s *session) finish(err error, farewell bool) {
 	if s.err != nil {
 		return
@@ -109,7 +112,8 @@ func (s *session) finish(err error, farewell bool) {
 	clear(s.streams)
 }
 
-// leave ends the session for err and lets the client go on, with another member if moves is true.
+// leave closes the session with err as the reason and lets the client reconnect. If moves is true, the client
+// switches to another member.
 func (s *session) leave(err error, moves bool) {
 	if s.err != nil {
 		return
@@ -130,14 +134,15 @@ func (s *session) lost(format string, arguments ...any) error {
 	return failure(ErrNotConnected, codeUnavailable, RetrySafe, address, fmt.Sprintf(format, arguments...))
 }
 
-// moveOn leaves a member that lives and does not serve, unless that would leave outcomes unknown.
+// moveOn switches away from a member that is alive but not serving requests, unless that would leave a write with an
+// unknown outcome.
 func (s *session) moveOn(reason error, now time.Time) {
 	if len(s.client.config.Endpoints) > 1 && now.Sub(s.readyAt) >= moveInterval && s.mutations == 0 {
 		s.leave(s.lost("%v", reason), true)
 	}
 }
 
-// leaveLearner goes on with the next member if this one is a learner, and no outcome would be unknown.
+// leaveLearner switches to the next member if the current one is a learner and no writes are in flight.
 func (s *session) leaveLearner() {
 	if s.learnerRefusal != nil && s.mutations == 0 {
 		s.leave(s.lost("%v", s.learnerRefusal), true)
@@ -159,7 +164,7 @@ func (s *session) wakeWriter() {
 	}
 }
 
-// write sends what was appended, in batches.
+// write sends the buffered frames in batches.
 func (s *session) write() {
 	var batch []byte
 	isShared := false // several calls were unanswered at the last batch
@@ -196,7 +201,8 @@ func (s *session) write() {
 	_ = s.peer.Close()
 }
 
-// awaitReader lets the reader take what came before the end of the connection, such as GOAWAY.
+// awaitReader gives the reader time to process any frames, such as GOAWAY, that arrived before the connection was
+// closed.
 func (s *session) awaitReader() {
 	select {
 	case <-s.done:
@@ -206,7 +212,8 @@ func (s *session) awaitReader() {
 
 // --- receiving ---
 
-// read takes frames until the connection ends. A frame that breaks the protocol ends it.
+// read processes incoming frames until the connection is closed. It closes the connection if a frame violates the
+// protocol.
 func (s *session) read() {
 	for {
 		frame, err := s.peer.Read()
@@ -263,14 +270,14 @@ func (s *session) receive(frame []byte) error {
 	return nil // Other types belong to later versions.
 }
 
-// served notes an answer that only a member gives that serves.
+// served records a successful response, which shows that the member is serving requests.
 func (s *session) served() {
 	s.lastAnswer = time.Now()
 	s.unavailable = 0
 	s.client.dialer.failures = 0
 }
 
-// answer ends an unanswered request.
+// answer completes an in-flight request with the given result.
 func (s *session) answer(id uint64, a answer) {
 	call := s.inflight[id]
 	if call == nil {
@@ -294,7 +301,7 @@ func (s *session) receiveError(id uint64, body []byte) error {
 	}
 	switch {
 	case errors.Is(refusal, ErrNotSupportedForLearner) && len(s.client.config.Endpoints) > 1:
-		// A refused watch begins again with the next session.
+		// A rejected watch will be reopened in the next session.
 		s.learnerRefusal = refusal.like(refusal.Detail, RetrySafe)
 		s.answer(id, answer{refusal: s.learnerRefusal})
 	case s.inflight[id] != nil:
@@ -313,7 +320,7 @@ func (s *session) receiveError(id uint64, body []byte) error {
 			s.moveOn(refusal, time.Now())
 		}
 	case id == 0:
-		// A session that only fell asleep may go on where it was.
+		// If the session merely expired, the client can reconnect to the same member.
 		s.leave(refusal, !errors.Is(refusal, ErrSessionExpired))
 	}
 	return nil
@@ -326,7 +333,7 @@ func (s *session) receiveGoaway(body []byte) error {
 	}
 	now, d := time.Now(), &s.client.dialer
 	wish := time.Duration(min(max(farewell.ReconnectAfterMS, 0), goawayPauseMax.Milliseconds())) * time.Millisecond
-	// Not all clients come back, or to the next member, at the same moment.
+	// Add jitter so that clients do not all reconnect to this member, or move to the next one, at the same time.
 	d.members[s.member].notUntil = now.Add(wish + rand.N(goawaySpread))
 	d.notUntil = now.Add(rand.N(goawaySpread))
 	for id, call := range s.inflight {

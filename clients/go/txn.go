@@ -2,19 +2,19 @@ package zetcd
 
 import "context"
 
-// Operation is what a transaction may consist of: see [OpGet], [OpPut], [OpDelete] and [TxnRequest].
+// Operation is a request that can be part of a transaction. See [OpGet], [OpPut], [OpDelete] and [TxnRequest].
 type Operation interface {
 	Message
 	operation()
 }
 
-// OperationResponse is the answer to an [Operation], for example a *RangeResponse.
+// OperationResponse is the response to an [Operation], for example a *RangeResponse.
 type OperationResponse interface {
 	Message
 	operationResponse()
 }
 
-// Txn is a transaction that is being written down:
+// Txn is a transaction builder. For example:
 //
 //	response, err := client.Txn().
 //		If(zetcd.Value("name").Equal("old")).
@@ -25,61 +25,61 @@ type Txn struct {
 	request TxnRequest
 }
 
-// Txn begins a transaction. Nothing is sent before Commit.
+// Txn starts building a transaction. Nothing is sent until Commit is called.
 func (c *Client) Txn() *Txn { return &Txn{client: c} }
 
-// If adds conditions. All must hold for Then to happen.
+// If adds conditions to the transaction. The operations passed to Then run only if all conditions are true.
 func (t *Txn) If(conditions ...Compare) *Txn {
 	t.request.Compare = append(t.request.Compare, conditions...)
 	return t
 }
 
-// Then adds what happens if the conditions hold.
+// Then adds operations to run if all conditions are true.
 func (t *Txn) Then(operations ...Operation) *Txn {
 	t.request.Success = append(t.request.Success, operations...)
 	return t
 }
 
-// Else adds what happens if one of them does not.
+// Else adds operations to run if any condition is false.
 func (t *Txn) Else(operations ...Operation) *Txn {
 	t.request.Failure = append(t.request.Failure, operations...)
 	return t
 }
 
-// Commit carries the transaction out. Succeeded says which branch it took.
+// Commit executes the transaction. The Succeeded field of the response reports which branch was taken.
 func (t *Txn) Commit(ctx context.Context) (*TxnResponse, error) { return Do(ctx, t.client, &t.request) }
 
-// Field is a field of a key, to compare it with a V.
+// Field selects one of a key's fields for comparison with a value of type V.
 type Field[V int64 | string] struct {
 	key    string
 	target CompareTarget
 }
 
-// Version is the number of puts since the key was created; 0 = there is no such key.
+// Version selects the key's version, which is the number of puts since its creation, or 0 if it does not exist.
 func Version(key string) Field[int64] { return Field[int64]{key, CompareTargetVersion} }
 
-// CreateRevision is the revision that created the key; 0 = there is no such key.
+// CreateRevision selects the revision at which the key was created. The revision is 0 if the key does not exist.
 func CreateRevision(key string) Field[int64] { return Field[int64]{key, CompareTargetCreate} }
 
-// ModRevision is the revision that changed the key last; 0 = there is no such key.
+// ModRevision selects the revision at which the key was last modified. The revision is 0 if the key does not exist.
 func ModRevision(key string) Field[int64] { return Field[int64]{key, CompareTargetMod} }
 
-// LeaseOf is the lease that the key is attached to; 0 = none.
+// LeaseOf selects the ID of the key's lease. The ID is 0 if the key has no lease.
 func LeaseOf(key string) Field[int64] { return Field[int64]{key, CompareTargetLease} }
 
-// Value is what the key holds.
+// Value selects the key's value.
 func Value(key string) Field[string] { return Field[string]{key, CompareTargetValue} }
 
-// Equal is the condition that the field has this value.
+// Equal returns a condition that is true if the field is equal to value.
 func (f Field[V]) Equal(value V) Compare { return f.compare(CompareResultEqual, value) }
 
-// NotEqual is the condition that the field has another value.
+// NotEqual returns a condition that is true if the field is not equal to value.
 func (f Field[V]) NotEqual(value V) Compare { return f.compare(CompareResultNotEqual, value) }
 
-// Greater is the condition that the field is greater.
+// Greater returns a condition that is true if the field is greater than value.
 func (f Field[V]) Greater(value V) Compare { return f.compare(CompareResultGreater, value) }
 
-// Less is the condition that the field is smaller.
+// Less returns a condition that is true if the field is less than value.
 func (f Field[V]) Less(value V) Compare { return f.compare(CompareResultLess, value) }
 
 func (f Field[V]) compare(result CompareResult, value V) Compare {

@@ -8,34 +8,34 @@ import (
 	"time"
 )
 
-// featureNeedLeader is that of members that do not ignore [WithRequireLeader].
+// featureNeedLeader is advertised by members that support [WithRequireLeader].
 const featureNeedLeader = "need-leader"
 
-// A stream is granted more once half of what it began with was read.
+// A stream is granted more credit once half of its initial credit has been consumed.
 const (
 	creditMessagesStep = creditMessages / 2
 	creditBytesStep    = creditBytes / 2
 )
 
-// idleInterval is how often a watch without events asks how far the store is.
+// idleInterval is how often an idle watch requests a progress notification.
 const idleInterval = 5 * time.Second
 
-// wholeStream is the watch id of the answer to a request for progress.
+// wholeStream is the watch id used in responses to progress requests.
 const wholeStream = -1
 
-// Watch follows the changes of a key or a range. It goes on when members die, and loses and repeats nothing.
+// Watch streams the changes to a key or range. It survives member failures without losing or duplicating events.
 //
-// Nobody has to read it: a watch that is not read costs at most 4 MiB and one response, and catches up later
-// from history.
+// It is safe to leave a watch unread. The watch buffers at most 4 MiB plus one response, and catches up from history
+// when reading resumes.
 type Watch struct {
 	client  *Client
 	request watchCreateRequest
-	// news has an element when there may be something to read.
+	// news is signaled when a response may be available to read.
 	news chan struct{}
-	// created is closed when a member has the watch for the first time, or refuses it.
+	// created is closed when a member first accepts or rejects the watch.
 	created chan struct{}
 
-	// Client.mu guards what follows.
+	// The following fields are guarded by Client.mu.
 
 	session   *session // nil = no stream is open
 	streamID  uint64
@@ -44,10 +44,10 @@ type Watch struct {
 	queue     []unread
 	err       error // ends the watch once everything before it was read
 	logins    int
-	// progressWanted counts the user's requests for progress that have no answer yet.
+	// progressWanted is the number of outstanding progress requests made by the user.
 	progressWanted int
 
-	// Of the stream that is open.
+	// State of the currently open stream.
 	sequence  int64
 	isBusy    bool   // it has brought something since the last keepUp
 	fragments unread // the beginning of a revision, which nobody sees before its end
@@ -55,20 +55,21 @@ type Watch struct {
 	granted   credit // what the member may still send
 }
 
-// credit counts responses of a stream and the bytes of their bodies.
+// credit holds a flow-control allowance as a number of responses and their total body size in bytes.
 type credit struct{ messages, bytes int64 }
 
-// unread is a response that waits for the user.
+// unread is a response that the user has not read yet.
 type unread struct {
 	streamID uint64
 	cost     credit
 	response *WatchResponse
 }
 
-// Watch begins to watch a key, or a range with [WithPrefix] and the like. It returns once a member has the
-// watch: every later change will be seen. Without [WithRevision] the watch begins with the next change.
+// Watch starts watching a key, or a range if an option such as [WithPrefix] is given. It returns once a member has
+// created the watch, so every subsequent change will be delivered. Unless [WithRevision] is given, the watch starts
+// with the next change.
 //
-// ctx limits the beginning only. The watch ends with [Watch.Close], and with the client.
+// ctx applies only to creating the watch. The watch then runs until [Watch.Close] is called or the client is closed.
 func (c *Client) Watch(ctx context.Context, key string, options ...WatchOption) (*Watch, error) {
 	w := &Watch{
 		client: c, news: make(chan struct{}, 1), created: make(chan struct{}),
@@ -112,12 +113,14 @@ func (c *Client) begin(w *Watch) {
 	c.connectIfWanted()
 }
 
-// Next returns the next response. One without events says that the watch has everything up to its revision.
+// Next returns the next response. A response without events confirms that all events up to its revision have been
+// delivered.
 //
-// After the watch has ended it returns why: [ErrCompacted] if history is gone that the watch still needs.
+// Once the watch has ended, Next returns an error with the reason. The error is [ErrCompacted] if revisions that the
+// watch still needs have been compacted.
 func (w *Watch) Next(ctx context.Context) (*WatchResponse, error) { return w.await(ctx, math.MaxInt) }
 
-// await returns the next response, cut to this many events.
+// await returns the next response, limited to eventsMax events.
 func (w *Watch) await(ctx context.Context, eventsMax int) (*WatchResponse, error) {
 	for {
 		response, err := w.take(eventsMax)
@@ -132,9 +135,11 @@ func (w *Watch) await(ctx context.Context, eventsMax int) (*WatchResponse, error
 	}
 }
 
-// Events returns the single events, until ctx or the watch ends. The last pair says why.
+// Events returns an iterator over the individual events. When ctx is done or the watch ends, the iterator yields an
+// error with the reason and stops.
 //
-// You may leave the loop at any event. The next loop, or [Watch.Next], continues behind it.
+// It is safe to break out of the loop at any point. A later loop, or a call to [Watch.Next], resumes with the
+// following event.
 func (w *Watch) Events(ctx context.Context) iter.Seq2[Event, error] {
 	return func(yield func(Event, error) bool) {
 		for {
@@ -150,7 +155,8 @@ func (w *Watch) Events(ctx context.Context) iter.Seq2[Event, error] {
 	}
 }
 
-// Revision returns the revision up to which everything was read. A watch that begins behind it misses nothing.
+// Revision returns the revision up to which all events have been read. A new watch that starts at the following
+// revision will not miss any events.
 func (w *Watch) Revision() int64 {
 	w.client.mu.Lock()
 	defer w.client.mu.Unlock()
@@ -162,7 +168,8 @@ func (w *Watch) Revision() int64 {
 	return w.next - 1
 }
 
-// RequestProgress asks for a response without events. None comes while the watch catches up: ask again.
+// RequestProgress requests a progress notification, which is a response without events. No notification is sent
+// while the watch is catching up, so you may need to repeat the call.
 func (w *Watch) RequestProgress() {
 	w.client.mu.Lock()
 	defer w.client.mu.Unlock()
@@ -172,8 +179,8 @@ func (w *Watch) RequestProgress() {
 	}
 }
 
-// keepUp asks an idle stream for progress. Otherwise a compaction would end the watch at its next reconnect,
-// although it has missed nothing.
+// keepUp requests a progress notification on an idle stream. Without this, a compaction would cause the watch to
+// fail at the next reconnect even though it has not missed any events.
 func (w *Watch) keepUp() {
 	if !w.isBusy && w.sequence > 0 && len(w.queue) == 0 {
 		w.send(frameWatch, &watchProgressRequest{StreamID: w.streamID})
@@ -181,7 +188,7 @@ func (w *Watch) keepUp() {
 	w.isBusy = false
 }
 
-// Close ends the watch.
+// Close cancels the watch.
 func (w *Watch) Close() {
 	w.client.mu.Lock()
 	defer w.client.mu.Unlock()
@@ -190,7 +197,8 @@ func (w *Watch) Close() {
 
 func (w *Watch) close() { w.fail(failure(ErrClosed, codeUnavailable, RetrySafe)) }
 
-// take returns the next response if there is one, and grants credit for it. Events beyond eventsMax stay unread.
+// take returns the next response, if any, and grants credit for it. Events in excess of eventsMax remain in the
+// queue.
 func (w *Watch) take(eventsMax int) (*WatchResponse, error) {
 	w.client.mu.Lock()
 	defer w.client.mu.Unlock()
@@ -217,7 +225,7 @@ func (w *Watch) take(eventsMax int) (*WatchResponse, error) {
 
 // --- connections ---
 
-// openIfDue opens a stream if there is none, and so little is unread that it may bring more.
+// openIfDue opens a stream if none is open and the queue of unread responses has room for more.
 func (w *Watch) openIfDue() {
 	s := w.client.session
 	if w.session != nil || w.err != nil || s == nil || len(w.queue) > creditMessagesStep {
@@ -244,12 +252,12 @@ func (w *Watch) send(kind byte, m Message) {
 	w.session.appendFrame(frameHeader{kind: kind, requestID: w.streamID}, appendMessage(nil, m))
 }
 
-// suspend notes that the stream is gone. What was not complete will come again.
+// suspend records that the stream has been lost. A partially received revision is discarded and will be sent again.
 func (w *Watch) suspend() {
 	w.session, w.streamID, w.fragments = nil, 0, unread{}
 }
 
-// fail ends the watch. What is unread can still be read.
+// fail terminates the watch with err. Responses that are already queued can still be read.
 func (w *Watch) fail(err error) {
 	if w.err != nil {
 		return
@@ -267,7 +275,8 @@ func (w *Watch) fail(err error) {
 	w.tell()
 }
 
-// refused ends the watch, unless somebody who has just logged in would not have been refused.
+// refused handles a rejected watch. If logging in again could resolve the error, it logs in and retries. Otherwise,
+// it terminates the watch.
 func (w *Watch) refused(refusal *Error, s *session, id uint64) {
 	c := w.client
 	if w.logins++; !isAboutLogin(refusal) || w.logins > loginsMax || c.config.Username == "" {
@@ -294,7 +303,8 @@ func (w *Watch) tell() {
 	}
 }
 
-// receive takes a response. It returns false if one before it was lost, or if it came without credit.
+// receive processes a response. It returns false if an earlier response was lost, or if the member sent this one
+// without having credit.
 func (w *Watch) receive(response *WatchResponse, size int) bool {
 	isNew := w.fragments.cost.messages == 0
 	hasCredit := w.granted.messages > 0 && w.granted.bytes > 0
@@ -377,7 +387,7 @@ func (w *Watch) deliver(response *WatchResponse, cost credit) {
 	w.tell()
 }
 
-// consume grants credit for what was read, in lumps.
+// consume returns credit to the member, in batches, for the responses that have been read.
 func (w *Watch) consume(cost credit) {
 	w.consumed.messages += cost.messages
 	w.consumed.bytes += cost.bytes
@@ -390,7 +400,7 @@ func (w *Watch) consume(cost credit) {
 	w.consumed = credit{}
 }
 
-// errorOfText returns the error of the catalogue with this text. A gateway may put more before it.
+// errorOfText looks up an error in the catalog by its message, ignoring any prefix that a gateway may have added.
 func errorOfText(text string) *Error {
 	for _, each := range catalogue {
 		if text == each.Text || len(text) > len(each.Text) && text[len(text)-len(each.Text)-1:] == " "+each.Text {

@@ -47,7 +47,7 @@ func TestAWatchGoesOnInTheNextSession(t *testing.T) {
 	}
 }
 
-// A member that sends more than it may must not fill the client's memory.
+// A member that exceeds its flow-control credit must not be able to exhaust the client's memory.
 func TestAFloodEndsTheSession(t *testing.T) {
 	var streams atomic.Int64
 	again := make(chan int64, 10)

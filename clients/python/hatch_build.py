@@ -1,4 +1,4 @@
-"""Builds zetcd-client from the repository's package: ``zetcd.client`` and every module that it imports."""
+"""Build hooks that package ``zetcd.client`` and every module that it imports as zetcd-client."""
 
 from __future__ import annotations
 
@@ -11,24 +11,24 @@ from typing import Any
 from hatchling.builders.hooks.plugin.interface import BuildHookInterface
 from hatchling.metadata.plugin.interface import MetadataHookInterface
 
-#: Where wheel and source distribution keep the package; loader.py says why.
+#: The directory that contains the package in wheels and source distributions. See loader.py for the reason.
 FOLDER = "_zetcd_client"
 
 
 class Version(MetadataHookInterface):
-    """Gives the client the version of the server."""
+    """Sets the client's version to match the server's."""
 
     def update(self, metadata: dict[str, Any]) -> None:
-        """Read it from the package."""
+        """Read the version from the zetcd package."""
         text = (source_root(self.root) / "zetcd/__init__.py").read_text(encoding="utf-8")
         metadata["version"] = re.findall(r'^__version__ = "(.+)"', text, re.MULTILINE)[0]
 
 
 class Modules(BuildHookInterface[Any]):
-    """Adds the client's modules to what is built."""
+    """Adds the client's modules to the distribution being built."""
 
     def initialize(self, version: str, build_data: dict[str, Any]) -> None:
-        """Name the files."""
+        """Register the files to include in the build."""
         if version == "editable":
             raise RuntimeError("to edit the client, install the root of the repository with -e")
         root = source_root(self.root)
@@ -37,13 +37,13 @@ class Modules(BuildHookInterface[Any]):
 
 
 def source_root(project: str) -> Path:
-    """Return the folder that holds the package, in a source distribution or in the repository."""
+    """Return the directory that contains the package, in either a source distribution or the repository."""
     unpacked = Path(project, FOLDER)
     return unpacked if unpacked.is_dir() else Path(project).parents[1]
 
 
 def client_files(root: Path) -> list[Path]:
-    """Return the modules of ``zetcd.client`` and ``zetcd.curve_keys``, and those that they import, directly or not."""
+    """Return the source files of ``zetcd.client``, ``zetcd.curve_keys`` and their transitive imports."""
     found: set[Path] = set()
     waiting = [*(root / "zetcd/client").rglob("*.py"), root / "zetcd/curve_keys.py"]
     while waiting:
@@ -55,7 +55,7 @@ def client_files(root: Path) -> list[Path]:
 
 
 def _imported(file: Path) -> Iterator[str]:
-    """Yield the dotted names that a module imports, in its functions too."""
+    """Yield the dotted names that a module imports, including imports inside functions."""
     for node in ast.walk(ast.parse(file.read_bytes())):
         if isinstance(node, ast.Import):
             yield from (each.name for each in node.names)
@@ -64,7 +64,7 @@ def _imported(file: Path) -> Iterator[str]:
 
 
 def _files_of(root: Path, name: str) -> Iterator[Path]:
-    """Yield the files of zetcd that importing ``name`` runs: its packages, and its module."""
+    """Yield the zetcd files that are executed by importing ``name``, including its parent packages."""
     parts = name.split(".")
     for length in range(1, len(parts) + 1) if parts[0] == "zetcd" else ():
         path = root.joinpath(*parts[:length])

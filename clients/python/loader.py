@@ -1,8 +1,9 @@
-"""Loads the package ``zetcd``: the server's if that is installed, otherwise the client's own.
+"""Loads the ``zetcd`` package from the server distribution if it is installed, or else from the client's.
 
-The distribution zetcd-client installs this file as ``zetcd.py``, and its modules below ``_zetcd_client``.
-So it shares no file with the server, and either can be installed or removed without harm to the other.
-The server's package must win wherever it is on the path: it contains the client, and the client does not contain it.
+The zetcd-client distribution installs this file as ``zetcd.py`` and puts its modules under ``_zetcd_client``. The
+client and the server therefore share no files, and either can be installed or removed without breaking the other. The
+server's package must take precedence regardless of its position on the import path, because it is a superset of the
+client's.
 """
 
 import sys
@@ -12,7 +13,7 @@ from pathlib import Path
 
 
 def _load() -> None:
-    """Put the package in the place of this module."""
+    """Replace this module with the real package in `sys.modules`."""
     others = [each for each in sys.path if Path(each).name != "_zetcd_client"]
     for folder in (*others, str(Path(__file__).with_name("_zetcd_client"))):
         spec = PathFinder.find_spec("zetcd", [folder])

@@ -10,12 +10,12 @@ export default tseslint.config(
     languageOptions: { parserOptions: { projectService: true, tsconfigRootDir: import.meta.dirname } },
     rules: {
       "@typescript-eslint/restrict-template-expressions": ["error", { allowNumber: true, allowBoolean: true }],
-      // The reason of an AbortSignal is whatever its owner says.
+      // An AbortSignal's reason can be any value, not just an Error.
       "@typescript-eslint/prefer-promise-reject-errors": [
         "error",
         { allowThrowingAny: true, allowThrowingUnknown: true },
       ],
-      // node:test runs what it is given; nobody waits for it.
+      // node:test runs the registered tests itself, so their promises do not need to be awaited.
       "@typescript-eslint/no-floating-promises": [
         "error",
         { allowForKnownSafeCalls: [{ from: "package", name: ["test", "describe", "it"], package: "node:test" }] },

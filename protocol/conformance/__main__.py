@@ -1,7 +1,7 @@
-"""Plays the dialogues to every client here, or to one: `python -m protocol.conformance [DRIVER COMMAND…]`.
+"""Runs the dialogues against one client or all of them: `python -m protocol.conformance [DRIVER COMMAND…]`.
 
-With ``--cluster`` the clients work with a real cluster instead, whose members are killed and paused.
-With ``--lock`` they share one lock there.
+With ``--cluster``, the clients run against a real cluster instead, while its members are killed and paused. With
+``--lock``, they compete for a single lock on such a cluster.
 """
 
 from __future__ import annotations
@@ -24,7 +24,7 @@ PYTHON: Final = (sys.executable, "-m", "protocol.conformance.python_driver")
 
 
 async def run(command: list[str], match: str) -> int:
-    """Play every dialogue whose name has ``match`` in it; return how many of them, or of the clients, failed."""
+    """Run every dialogue whose name contains ``match``, and return the number of failed dialogues or clients."""
     chosen = [path for path in DIALOGUES if match in path.stem]
     if not chosen:
         print(f"no dialogue has {match!r} in its name", file=sys.stderr)
@@ -47,7 +47,7 @@ async def run(command: list[str], match: str) -> int:
 
 
 def main() -> int:
-    """Return the exit code: 1 if a dialogue failed."""
+    """Run the conformance tests and return the exit code, which is 1 if any test failed."""
     parser = argparse.ArgumentParser(prog="python -m protocol.conformance", description=__doc__)
     parser.add_argument(
         "--cluster", action="store_true", help="kill and pause members of a real cluster"
@@ -64,7 +64,7 @@ def main() -> int:
     clients: dict[str, Sequence[str]] = {"python": PYTHON, **clients_here()}
     given: dict[str, Sequence[str]] = {"driver": arguments.driver} if arguments.driver else {}
     if arguments.lock is not None:
-        # One client alone has nobody to exclude.
+        # Testing mutual exclusion requires at least two clients, so add the Python client.
         contenders = {"python": PYTHON, **given} if given else clients
         failed = asyncio.run(contend(contenders, arguments.lock, arguments.seed))
     elif arguments.cluster:

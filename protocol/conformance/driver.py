@@ -1,4 +1,4 @@
-"""The process that drives a client: commands in, answers out, a line of JSON each."""
+"""Controls a client's driver process by exchanging commands and responses as lines of JSON."""
 
 from __future__ import annotations
 
@@ -10,13 +10,13 @@ from typing import Any
 
 
 class Driver:
-    """One driver process; it serves many dialogues."""
+    """A driver process, which can be reused for many dialogues."""
 
     def __init__(self, process: asyncio.subprocess.Process) -> None:
         self._process = process
         self._ids = itertools.count(1)
         self._answers: dict[int, asyncio.Future[dict[str, Any]]] = {}
-        #: Why there will be no answers any more; empty = there will.
+        #: The reason why the driver can no longer respond, or an empty string while it still can.
         self._end = ""
         self.has_answered = False
         self._listening = asyncio.create_task(self._listen())
@@ -31,11 +31,11 @@ class Driver:
 
     @property
     def pid(self) -> int:
-        """The process."""
+        """The driver's process id."""
         return self._process.pid
 
     def tell(self, do: str, **arguments: object) -> asyncio.Future[dict[str, Any]]:
-        """Send a command; return its answer to come."""
+        """Send a command and return a future for its response."""
         number = next(self._ids)
         answer = self._answers[number] = asyncio.get_running_loop().create_future()
         if self._end:
@@ -64,11 +64,11 @@ class Driver:
     def _give_up(self) -> None:
         for waiting in self._answers.values():
             if not waiting.done():
-                # Without an outcome: a crash must not pass for the error that a dialogue expects.
+                # Omit the outcome, so that a crash is not mistaken for an error that the dialogue expects.
                 waiting.set_result({"error": {"text": self._end}})
 
     async def stop(self) -> None:
-        """Close its input, at which it ends."""
+        """Stop the driver by closing its standard input."""
         assert self._process.stdin is not None
         self._process.stdin.close()
         try:

@@ -1,9 +1,11 @@
-"""All clients share one lock while members are paused, killed and restarted.
+"""Tests that the following rules hold when all clients share a lock and members are paused, killed and restarted.
 
-- No two turns overlap. A turn lasts from the answer to `lock` until the last `is_held` that was true.
-- Fencing tokens grow from turn to turn.
-- While a client says that it holds the lock, its key is the oldest in the store.
-- Turns continue, every client gets one, and in the end no key is left although the leases live.
+- No two clients hold the lock at the same time. A client counts as the holder from the `lock` response until the last
+  `is_held` call that returned true.
+- The fencing token increases each time the lock is acquired.
+- While a client reports that it holds the lock, its key is the oldest lock key in the store.
+- The lock keeps changing owners, and every client acquires it. No lock keys remain at the end, even though the leases
+  are still alive.
 """
 
 from __future__ import annotations
@@ -23,7 +25,7 @@ from protocol.conformance.play import Failed
 _LOCK: Final = "shared"
 _TIMEOUT_MS: Final = 2_000
 _TTL_SECONDS: Final = 15
-#: A waiter gives up after one of these times.
+#: The timeouts that a client chooses from when it waits for the lock.
 _WAITS_MS: Final = (50, 500, 3_000, 20_000)
 _HOLD_SECONDS_MAX: Final = 0.2
 _IDLE_SECONDS_MAX: Final = 0.5
@@ -33,7 +35,7 @@ _REPORT_SECONDS: Final = 30.0
 
 
 class Turn(NamedTuple):
-    """A time in which a client certainly said that it held the lock; monotonic seconds."""
+    """An interval, in monotonic seconds, during which a client definitely claimed to hold the lock."""
 
     began: float
     ended: float
@@ -42,7 +44,7 @@ class Turn(NamedTuple):
 
 
 def fault_of(turns: Sequence[Turn]) -> str:
-    """Return what is wrong with these turns; "" if nothing."""
+    """Check that lock ownership never overlaps and that tokens increase. Return the first violation, or ""."""
     for earlier, later in itertools.pairwise(sorted(turns)):
         if later.began < earlier.ended:
             return f"two owners: {earlier} and {later}"
@@ -52,7 +54,7 @@ def fault_of(turns: Sequence[Turn]) -> str:
 
 
 class Contest:
-    """The clients of a party contend for one lock."""
+    """A test in which all clients in a `Party` compete for one lock."""
 
     def __init__(self, party: Party, seed: int) -> None:
         self._party = party
@@ -62,10 +64,10 @@ class Contest:
         self._is_over = False
 
     async def run(self, seconds: float) -> str:
-        """Contend for at least this long; return a summary.
+        """Run the test for at least `seconds` and return a summary.
 
         Raises:
-            Failed: a rule was broken.
+            Failed: a locking rule was violated.
         """
         names = list(self._party.drivers)
         tasks = [asyncio.create_task(self._contend(name, at)) for at, name in enumerate(names)]
@@ -101,7 +103,7 @@ class Contest:
                 await self._hold(
                     name, driver, int(owned["token"]), rng.uniform(0, _HOLD_SECONDS_MAX)
                 )
-                # A release that fails is the client's to finish.
+                # If the unlock fails, the client is responsible for completing it.
                 await attempt(driver, "unlock", key=_LOCK)
             await asyncio.sleep(rng.uniform(0, _IDLE_SECONDS_MAX))
 
@@ -154,7 +156,7 @@ class Contest:
 
 
 async def contend(clients: dict[str, Sequence[str]], seconds: float, seed: int) -> int:
-    """Let the clients share a lock; say how it went, and return 1 if a rule was broken."""
+    """Run the lock contention test and print the result. Return 1 if a rule was violated."""
     async with party_of(clients) as party:
         try:
             print(f"ok      {await Contest(party, seed).run(seconds)}", flush=True)

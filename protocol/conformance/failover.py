@@ -1,11 +1,12 @@
-"""Lets a client work with a real cluster, restarts the members that it uses, and compares its words with the history.
+"""Tests client failover on a real cluster by restarting the members that the client is connected to.
 
-The client writes a key again and again and watches it. At the end the store says what has happened. Then
+The client repeatedly writes to a key while watching it. At the end, the test compares the client's results with the
+store's history and checks that:
 
-    - no put has failed while members were stopped with SIGTERM, as in a rolling restart
-    - the watch has brought each change once, in order, and nothing else
-    - a put that was answered is in the history, with the revision of its answer
-    - a put that failed with the outcome "none" is not there
+    - no put failed while members were being stopped with SIGTERM, as in a rolling restart
+    - the watch delivered every change exactly once and in order, with no extra events
+    - every acknowledged put is in the history at the revision given in its response
+    - no put that failed with the outcome "none" is in the history
 """
 
 from __future__ import annotations
@@ -24,36 +25,36 @@ from protocol.conformance.play import Failed
 from tests.integration.cluster import Cluster, Node, wait_until
 from zetcd.client import Client
 
-#: Puts at the same time.
+#: Number of concurrent puts.
 WRITERS: Final = 4
-#: Puts that must succeed before a member dies, and after its death.
+#: Number of puts that must succeed before a member is stopped or killed, and again afterward.
 PUTS: Final = 100
-#: Seconds for each of these, elections included.
+#: Timeout in seconds for each phase of the test, including any elections.
 PATIENCE_SECONDS: Final = 60.0
 _TIMEOUT_MS: Final = 30_000
 
 
 class Trial:
-    """One client and what it has said so far."""
+    """Runs the failover test for one client and records the results that it reports."""
 
     def __init__(self, driver: Driver, cluster: Cluster, key: str) -> None:
         self._driver = driver
         self._cluster = cluster
         self._key = key
-        #: Value of each put → its answer.
+        #: The response to each put, keyed by the value written.
         self._answers: dict[str, dict[str, Any]] = {}
         self._succeeded = 0
         self._progress = asyncio.Event()
-        #: Revisions that the watch has brought.
+        #: The revisions that the watch has delivered.
         self._seen: list[int] = []
         self._is_over = False
         self._reader: asyncio.Task[None]
 
     async def run(self) -> str:
-        """Stop a follower and the leader, then kill them; return a summary of what the client has done.
+        """Restart a follower and the leader, first gracefully and then by killing them, and return a summary.
 
         Raises:
-            Failed: it did what it must not do.
+            Failed: the client behaved incorrectly.
         """
         await self._tell("open", endpoints=self._cluster.endpoints, timeout_ms=_TIMEOUT_MS)
         await self._tell("watch", key=self._key)
@@ -71,7 +72,7 @@ class Trial:
             await self._wait(self._has_seen(max(history.values())), "the watch brings everything")
             seen = list(self._seen)
             if seen[-1] > max(history.values()):
-                # A put with an unknown outcome has happened late.
+                # A put with an unknown outcome was applied after the history was read.
                 later = await asyncio.to_thread(self._history)
                 history = {value: at for value, at in later.items() if at <= seen[-1]}
         finally:
@@ -139,7 +140,7 @@ class Trial:
         return lambda: bool(self._seen) and self._seen[-1] >= revision
 
     def _choose(self, *, must_lead: bool) -> Node:
-        """Return the member that the client uses, and see to it that this one leads, or does not."""
+        """Return the member that the client is using, after making it the leader or a follower as requested."""
         while True:
             node, leader = self._used(), self._cluster.leader()
             if (leader is node) is must_lead:
@@ -148,7 +149,7 @@ class Trial:
             self._cluster.move_leader(node if must_lead else next(others))
 
     def _used(self) -> Node:
-        """Return the member to which the driver is connected; it may be between two just now."""
+        """Return the member that the driver is connected to, waiting if it is currently switching members."""
         found: list[Node] = []
 
         def is_connected() -> bool:
@@ -170,7 +171,7 @@ class Trial:
         return {connection.raddr.port for connection in connections}
 
     def _history(self) -> dict[str, int]:
-        """Return value and revision of every change of the key, as the store has them."""
+        """Read the key's history from the store, and return a mapping from each value to its revision."""
         found: dict[str, int] = {}
         with Client(self._cluster.endpoints, timeout=PATIENCE_SECONDS) as client:
             last = client.get(self._key.encode()).kvs[0].mod_revision
@@ -183,12 +184,12 @@ class Trial:
 
 
 def fault_of(history: dict[str, int], seen: list[int], answers: dict[str, dict[str, Any]]) -> str:
-    """Return what a client has said that is not true; "" if nothing.
+    """Describe how a client's results contradict the store's history, or return "" if they do not.
 
     Args:
-        history: value and revision of every change, in order.
-        seen: revisions that the watch has brought.
-        answers: of each put, by its value.
+        history: the value and revision of every change, in order.
+        seen: the revisions that the watch delivered.
+        answers: the response to each put, keyed by the value written.
     """
     revisions = list(history.values())
     if seen != revisions:
@@ -204,7 +205,7 @@ def fault_of(history: dict[str, int], seen: list[int], answers: dict[str, dict[s
 
 
 async def fail_over(driver: Driver, cluster: Cluster, name: str) -> tuple[bool, str]:
-    """Say whether a client passes, and its summary or why not."""
+    """Return whether a client passes the failover test, along with a summary or the reason for the failure."""
     try:
         return True, await Trial(driver, cluster, f"fail-over/{name}").run()
     except Failed as failure:
@@ -214,7 +215,7 @@ async def fail_over(driver: Driver, cluster: Cluster, name: str) -> tuple[bool, 
 
 
 async def try_all(clients: dict[str, Sequence[str]]) -> int:
-    """Let each client work with one cluster; say how it went, and return how many failed."""
+    """Test each client against the same cluster, print the results, and return the number of failures."""
     failed = 0
     with (
         tempfile.TemporaryDirectory(prefix="zetcd-") as directory,

@@ -1,4 +1,7 @@
-"""A gateway that does what a dialogue says: ZMTP 3.0 over TCP, written out so that it can also break off anywhere."""
+"""A fake gateway that is scripted by a dialogue.
+
+It implements ZMTP 3.0 over TCP by hand, so that it can drop the connection at any point.
+"""
 
 from __future__ import annotations
 
@@ -13,20 +16,21 @@ from protocol.conformance.messages import CREDIT, Frame, encode, pack_frame, unp
 _GREETING: Final = b"\xff" + bytes(8) + b"\x7f\x03\x00" + b"NULL".ljust(20, b"\0") + bytes(32)
 _READY: Final = b"\x05READY\x0bSocket-Type" + struct.pack(">I", 6) + b"ROUTER"
 _MORE, _LONG, _COMMAND = 1, 2, 4
-#: ZMTP's own heartbeat, and how many frames of a flood lie between two of them.
+#: The ZMTP-level heartbeat command, and the number of frames between heartbeats during a flood.
 _HEARTBEAT: Final = b"\x04PING\0\0"
 _HEARTBEAT_FRAMES: Final = 50
 _STALL_SECONDS: Final = 2.0
-#: More turns of the event loop than asyncio needs from accepting a connection to serving it.
+#: An upper bound on the event loop iterations that asyncio needs between accepting a connection and calling its
+#: handler.
 _ACCEPT_TURNS: Final = 8
 
 
 class Broken(Exception):
-    """The client did what the protocol forbids."""
+    """Raised when the client violates the protocol."""
 
 
 class Connection:
-    """One connection of the client, with a session in it if the dialogue gives it one."""
+    """A client connection, which carries a session once the dialogue has accepted it."""
 
     def __init__(
         self, gateway: int, reader: asyncio.StreamReader, writer: asyncio.StreamWriter
@@ -34,26 +38,26 @@ class Connection:
         self.gateway = gateway
         self._reader = reader
         self._writer = writer
-        #: Frames that the dialogue must ask for; None = the client has gone.
+        #: Received frames that are waiting for the dialogue to consume them. None means that the client disconnected.
         self.frames: asyncio.Queue[Frame | None] = asyncio.Queue()
         self.pongs: asyncio.Queue[int | None] = asyncio.Queue()
         self.frames_taken = 0
-        #: Requests that the client does not want answered any more.
+        #: The ids of the requests that the client has canceled.
         self.canceled: set[int] = set()
         self._has_canceled = asyncio.Event()
         self.is_silent = False
-        #: The session has a secret for fences, so the ids of its requests must ascend.
+        #: Whether the session has a fence secret, in which case its request ids must be increasing.
         self.is_fenced = False
         self._last_request_id = 0
-        #: Body of the ERR that answers every request; empty = the dialogue answers.
+        #: The body of an ERR frame to send in response to every request. If empty, the dialogue provides the responses.
         self.refusal = b""
-        #: Stream → number of its last response, and what may still be sent on it.
+        #: The sequence number of the latest response and the remaining credit for each stream.
         self.sequences: dict[int, int] = {}
         self.credit: dict[int, list[int]] = {}
         self._granted = asyncio.Event()
 
     async def shake_hands(self) -> None:
-        """Begin ZMTP; refuse what a zetcd gateway refuses."""
+        """Perform the ZMTP handshake, rejecting anything that a real zetcd gateway would reject."""
         self._writer.write(_GREETING)
         greeting = await self._reader.readexactly(64)
         if greeting[12:32].rstrip(b"\0") != b"NULL":
@@ -67,7 +71,7 @@ class Connection:
             raise Broken("the client has set a routing id")
 
     async def listen(self) -> None:
-        """Take frames until the connection ends; answers PING, counts credit."""
+        """Read frames until the connection is closed, responding to PING frames and tracking credit."""
         while True:
             flags, body = await self._read()
             if flags & _COMMAND:
@@ -105,16 +109,16 @@ class Connection:
         self._write(pack_frame(kind, request_id, body), 0)
 
     def send_raw(self, frame: bytes, times: int = 1) -> None:
-        """Send whatever this is."""
+        """Send arbitrary bytes as a ZMTP frame."""
         self.send_bytes(_framed(frame, 0) * times)
 
     def send_bytes(self, data: bytes) -> None:
-        """Send bytes that need not be ZMTP."""
+        """Send raw bytes without ZMTP framing."""
         if not self._writer.is_closing():
             self._writer.write(data)
 
     async def flood(self, frames: list[bytes]) -> None:
-        """Send these frames again and again, as fast as the client takes them, until it leaves."""
+        """Send the frames repeatedly, as fast as the client reads them, until it disconnects."""
         wave = b"".join(_framed(frame, 0) for frame in frames) * 1000
         with contextlib.suppress(ConnectionError):
             while not self._writer.is_closing():
@@ -123,20 +127,23 @@ class Connection:
                 await asyncio.sleep(0)
 
     async def flood_and_reset(self, frames: list[bytes], times: int) -> None:
-        """Send these frames so many times, with heartbeats between them; then reset the connection."""
+        """Send the frames the given number of times, interleaved with heartbeats, and then reset the connection."""
         wave = b"".join(_framed(frame, 0) for frame in frames) * _HEARTBEAT_FRAMES
         with contextlib.suppress(OSError):
             own = self._writer.get_extra_info("socket")
             own.setsockopt(socket.SOL_SOCKET, socket.SO_LINGER, struct.pack("ii", 1, 0))
-            # A reset drops what the kernel has not sent yet.
+            # Keep the send buffer small, because a reset discards any data that the kernel has not sent yet.
             own.setsockopt(socket.SOL_SOCKET, socket.SO_SNDBUF, 1 << 17)
             self.send_bytes((wave + _framed(_HEARTBEAT, _COMMAND)) * (times // _HEARTBEAT_FRAMES))
-            # A client whose queue is full may never read again.
+            # Use a timeout, because a client whose queue is full may never read again.
             await asyncio.wait_for(self._writer.drain(), _STALL_SECONDS)
         self.cut()
 
     def respond(self, stream: int, fields: dict[str, object]) -> int:
-        """Send a response on a watch stream, numbered unless the fields say how; return the size of its body."""
+        """Send a response on a watch stream and return the size of its body.
+
+        The response gets the next sequence number unless `fields` specifies one.
+        """
         self.sequences[stream] = self.sequences.get(stream, 0) + 1
         body = encode("WatchResponse", {"sequence": self.sequences[stream], **fields})
         credit = self.credit.setdefault(stream, list(CREDIT))
@@ -146,23 +153,23 @@ class Connection:
         return len(body)
 
     def has_credit(self, stream: int) -> bool:
-        """Say whether another response may be sent on a stream."""
+        """Return whether a stream has enough credit for another response."""
         return min(self.credit[stream]) > 0
 
     async def wait_credit(self, stream: int) -> None:
-        """Return when another response may be sent on a stream."""
+        """Wait until a stream has enough credit for another response."""
         while not self.has_credit(stream):
             self._granted.clear()
             await self._granted.wait()
 
     async def wait_canceled(self, request_id: int) -> None:
-        """Return when the client has canceled a request."""
+        """Wait until the client has canceled the given request."""
         while request_id not in self.canceled:
             self._has_canceled.clear()
             await self._has_canceled.wait()
 
     def cut(self) -> None:
-        """End the connection without a word."""
+        """Abort the connection without warning."""
         self._writer.transport.abort()
 
     async def _read(self) -> tuple[int, bytes]:
@@ -180,20 +187,20 @@ def _framed(body: bytes, flags: int) -> bytes:
 
 
 class Gateways:
-    """The members of a scripted cluster, each on a port of this machine."""
+    """The members of a scripted cluster, each listening on a local port."""
 
     def __init__(self) -> None:
         self.endpoints: list[str] = []
         #: Connections that no dialogue has accepted yet.
         self.connections: asyncio.Queue[Connection] = asyncio.Queue()
-        #: What the client did wrong, if it did.
+        #: A description of the client's protocol violation, if any.
         self.failure = ""
         self._servers: list[asyncio.Server] = []
         self._open: dict[Connection, asyncio.Task[None] | None] = {}
         self._has_grown = asyncio.Event()
 
     async def start(self, count: int) -> None:
-        """Listen on as many ports."""
+        """Start `count` gateways, each on its own port."""
         for number in range(count):
             server = await asyncio.start_server(
                 lambda reader, writer, number=number: self._serve(number, reader, writer),
@@ -214,7 +221,7 @@ class Gateways:
             self.connections.put_nowait(connection)
             await connection.listen()
         except (asyncio.IncompleteReadError, ConnectionError):
-            return  # The client has gone.
+            return  # The client disconnected.
         except (Broken, ValueError, KeyError) as error:
             self.failure = f"{type(error).__name__}: {error}"
         finally:
@@ -227,18 +234,19 @@ class Gateways:
         return made[made.index(connection) + 1 :]
 
     def has_moved_from(self, connection: Connection) -> bool:
-        """Say whether the client has tried another member since it made this connection."""
+        """Return whether the client has tried another member since it opened this connection."""
         return any(each.gateway != connection.gateway for each in self._successors(connection))
 
     async def wait_successor(self, connection: Connection) -> None:
-        """Return when the client has made another connection."""
+        """Wait until the client has opened a newer connection."""
         while not self._successors(connection):
             self._has_grown.clear()
             await self._has_grown.wait()
 
     async def stop(self) -> None:
-        """End every connection and close the ports."""
-        # asyncio leaks a connection that it has accepted and not handed over yet when its server closes.
+        """Close all connections and stop listening."""
+        # Stop accepting first, because closing an asyncio server leaks any connection that has been accepted but not
+        # yet passed to the handler.
         for server in self._servers:
             asyncio.get_running_loop().remove_reader(server.sockets[0])
         for _ in range(_ACCEPT_TURNS):

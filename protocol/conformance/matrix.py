@@ -1,4 +1,4 @@
-"""The table of all clients and dialogues: which client keeps which rule."""
+"""Runs every dialogue against every client and prints a table of the results."""
 
 from __future__ import annotations
 
@@ -13,14 +13,14 @@ from protocol.conformance.driver import Driver
 from protocol.conformance.play import play
 
 CLIENTS: Final = Path(__file__).parents[2] / "clients"
-#: A driver ends so if what it is built with is not installed.
+#: The exit code that a driver uses when its build tools are not installed.
 EXIT_SKIPPED: Final = 77
 
 
 async def built(command: Sequence[str]) -> str:
-    """Let a driver build itself, for minutes if need be; return why it cannot be used, or nothing.
+    """Build a driver, and return the reason why it cannot be used, or an empty string on success.
 
-    A driver whose input is empty ends when it is built.
+    When run with empty input, a driver builds itself and exits. This can take several minutes.
     """
     pipe = asyncio.subprocess.PIPE
     process = await asyncio.create_subprocess_exec(*command, stdin=pipe, stderr=pipe)
@@ -34,7 +34,7 @@ async def built(command: Sequence[str]) -> str:
 
 
 async def results(command: Sequence[str], dialogues: Sequence[Path]) -> dict[str, str]:
-    """Play dialogues to one client; return why each failed, or nothing."""
+    """Run dialogues against one client, and return each one's failure message, which is empty if it passed."""
     driver = await Driver.start(command)
     found = {path.stem: await play(json.loads(path.read_text()), driver) for path in dialogues}
     await driver.stop()
@@ -42,7 +42,7 @@ async def results(command: Sequence[str], dialogues: Sequence[Path]) -> dict[str
 
 
 async def run_all(clients: dict[str, Sequence[str]], dialogues: Sequence[Path]) -> int:
-    """Play ``dialogues`` to every client, print the table, and return how many clients failed."""
+    """Run ``dialogues`` against every client, print the results, and return the number of failed clients."""
     table: dict[str, dict[str, str]] = {}
     notes = []
     for name, command in clients.items():
@@ -65,5 +65,5 @@ async def run_all(clients: dict[str, Sequence[str]], dialogues: Sequence[Path]) 
 
 
 def clients_here() -> dict[str, Sequence[str]]:
-    """Return the command of the driver of each client in ``clients/``."""
+    """Return the driver command for each client in ``clients/``."""
     return {path.parent.name: (str(path),) for path in sorted(CLIENTS.glob("*/conformance"))}

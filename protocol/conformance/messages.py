@@ -1,4 +1,4 @@
-"""Turns fields by name into frames and back. It knows only protocol/schema.json, as a client in any language may."""
+"""Converts between frames and named fields using only protocol/schema.json, as any client could."""
 
 from __future__ import annotations
 
@@ -16,16 +16,16 @@ _PROTOCOL: Final = _SCHEMA["protocol"]
 _HEADER: Final = struct.Struct(">BBBBQI")
 FRAME_TYPES: Final[dict[str, int]] = {each["name"]: each["type"] for each in _SCHEMA["frames"]}
 _FRAME_NAMES: Final = {number: name for name, number in FRAME_TYPES.items()}
-#: Responses and bytes with which a watch stream begins.
+#: The initial credit of a watch stream, in responses and in bytes.
 CREDIT: Final[tuple[int, int]] = tuple(_PROTOCOL["watch_credit"].values())
-#: What a server of today has beyond the first version.
+#: The features that current servers support in addition to the first protocol version.
 FEATURES: Final[list[str]] = _PROTOCOL["features"]
 RETRY: Final[dict[str, int]] = _PROTOCOL["retry_classes"]
 ERRORS: Final = {each["name"]: each for each in _SCHEMA["errors"]}
 
 
 class Frame(NamedTuple):
-    """A frame with its body as names and fields."""
+    """A frame whose body has been decoded into a message name and named fields."""
 
     kind: str
     request_id: int
@@ -35,21 +35,21 @@ class Frame(NamedTuple):
 
 
 def encode(message: str, fields: dict[str, Any]) -> bytes:
-    """Return the body of a message; what is not given has its default."""
+    """Encode a message body, using default values for any omitted fields."""
     return msgpack.packb(_packed(message, fields))
 
 
 def pack_frame(kind: str, request_id: int, body: bytes = b"") -> bytes:
-    """Return a frame."""
+    """Build a frame from its type, request id and body."""
     magic, major = _PROTOCOL["magic"], _PROTOCOL["major"]
     return _HEADER.pack(magic, major, FRAME_TYPES[kind], 0, request_id, 0) + body
 
 
 def unpack_frame(frame: bytes) -> Frame:
-    """Return what a frame of a client says.
+    """Decode a frame sent by a client.
 
     Raises:
-        ValueError: it is none of this protocol.
+        ValueError: the data is not a native protocol frame.
     """
     magic, major, kind, _, request_id, deadline_ms = _HEADER.unpack_from(frame)
     if (magic, major) != (_PROTOCOL["magic"], _PROTOCOL["major"]):
@@ -74,7 +74,7 @@ def _packed(message: str, fields: dict[str, Any]) -> list[Any]:
 
 
 def _wire(kind: Any, value: Any) -> Any:
-    """Return a value as MessagePack carries it; numbers may be texts, and bytes are texts."""
+    """Convert a dialogue value to its MessagePack form. Dialogues use strings for bytes and for some numbers."""
     if isinstance(kind, str):
         if kind in {"int", "uint"}:
             return int(value)
@@ -91,7 +91,7 @@ def _wire(kind: Any, value: Any) -> Any:
 
 
 def _named(message: str, values: list[Any]) -> dict[str, Any]:
-    """Return the fields of a decoded message; those that were left out have their default."""
+    """Return a decoded message's fields by name, using default values for any omitted fields."""
     described = _MESSAGES[message]
     values = values[1:] if described["tag"] else values
     found = {}
@@ -102,7 +102,7 @@ def _named(message: str, values: list[Any]) -> dict[str, Any]:
 
 
 def _plain(kind: Any, value: Any) -> Any:
-    """Return a decoded value as dialogues write it: the reverse of `_wire`."""
+    """Convert a decoded value to the form used in dialogues. This is the inverse of `_wire`."""
     if not isinstance(value, list) or isinstance(kind, str):
         return value.decode() if isinstance(value, bytes) else value
     ((shape, inner),) = kind.items()

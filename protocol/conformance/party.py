@@ -1,4 +1,4 @@
-"""Several clients around one real cluster, whose members can be paused."""
+"""Runs several clients against one real cluster whose members can be paused."""
 
 from __future__ import annotations
 
@@ -15,13 +15,13 @@ from protocol.conformance.play import Failed
 from tests.integration.cluster import Cluster, Node
 from zetcd.client import AsyncClient
 
-#: Seconds for anything that must come about, elections included.
+#: Timeout in seconds for any expected event, including the time needed for elections.
 PATIENCE_SECONDS: Final = 90.0
 _POLL_SECONDS: Final = 0.1
 
 
 class Party:
-    """The cluster, a driver for each client by name, and a client of the harness that looks at the store."""
+    """A cluster, the drivers of the clients under test, and an observer client that inspects the store."""
 
     def __init__(self, cluster: Cluster, drivers: dict[str, Driver]) -> None:
         self.cluster = cluster
@@ -29,7 +29,7 @@ class Party:
         self.observer = AsyncClient(cluster.endpoints, timeout=PATIENCE_SECONDS)
 
     def observe_at(self, node: Node) -> None:
-        """Look at the store through this member alone from now on."""
+        """Reconnect the observer so that it only uses the given member."""
         self.observer.close()
         self.observer = AsyncClient(node.endpoint, options=self.observer.options)
 
@@ -38,12 +38,12 @@ class Party:
         self.observer.close()
 
     async def keys(self, name: str) -> list[int]:
-        """Return the create revisions of the keys of a lock, oldest first."""
+        """Return the create revisions of a lock's keys, oldest first."""
         found = await self.observer.get_prefix(f"{name}/".encode())
         return sorted(kv.create_revision for kv in found.kvs)
 
     async def wait_keys(self, name: str, count: int) -> None:
-        """Return when a lock has this many keys."""
+        """Wait until a lock has exactly `count` keys."""
 
         async def has_them() -> bool:
             return len(await self.keys(name)) == count
@@ -53,10 +53,10 @@ class Party:
 
 @contextlib.asynccontextmanager
 async def party_of(clients: dict[str, Sequence[str]]) -> AsyncIterator[Party]:
-    """Start a cluster and the drivers that can be built here.
+    """Start a cluster and every driver that can be built on this machine.
 
     Raises:
-        Failed: a driver does not build.
+        Failed: a driver failed to build.
     """
     async with contextlib.AsyncExitStack() as stack:
         drivers = {}
@@ -77,7 +77,7 @@ async def party_of(clients: dict[str, Sequence[str]]) -> AsyncIterator[Party]:
 
 @contextlib.contextmanager
 def paused(*nodes: Node) -> Iterator[None]:
-    """Stop every process of these members, as a frozen machine would."""
+    """Suspend all processes of the given members to simulate frozen machines."""
     processes = [process for node in nodes for process in node.processes()]
     try:
         for process in processes:
@@ -89,10 +89,10 @@ def paused(*nodes: Node) -> Iterator[None]:
 
 
 async def wait_for(condition: Callable[[], Awaitable[object]], what: str) -> None:
-    """Return when ``condition`` holds.
+    """Wait until ``condition`` returns true.
 
     Raises:
-        Failed: it does not in time.
+        Failed: the condition was not met in time.
     """
     try:
         async with asyncio.timeout(PATIENCE_SECONDS):
@@ -103,10 +103,10 @@ async def wait_for(condition: Callable[[], Awaitable[object]], what: str) -> Non
 
 
 async def attempt(driver: Driver, do: str, **arguments: object) -> dict[str, Any] | None:
-    """Return the result of a command; None: the client reports an error.
+    """Run a command and return its result, or None if the client reports an error.
 
     Raises:
-        Failed: the driver has ended or hangs.
+        Failed: the driver has exited or is not responding.
     """
     try:
         answer = await asyncio.wait_for(driver.tell(do, **arguments), PATIENCE_SECONDS)
@@ -119,7 +119,7 @@ async def attempt(driver: Driver, do: str, **arguments: object) -> dict[str, Any
 
 
 async def insist(driver: Driver, do: str, **arguments: object) -> dict[str, Any]:
-    """Repeat a command until it succeeds; return its result."""
+    """Retry a command until it succeeds, and return its result."""
     results: list[dict[str, Any] | None] = [None]
 
     async def succeeds() -> bool:

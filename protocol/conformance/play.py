@@ -1,4 +1,4 @@
-"""Plays a dialogue: each step is something that the client is told, a gateway does, or one of them must do."""
+"""Runs a dialogue, in which each step is a client command, a gateway action or an expectation."""
 
 from __future__ import annotations
 
@@ -13,19 +13,21 @@ from protocol.conformance.gateway import Connection, Gateways
 from protocol.conformance.messages import ERRORS, FEATURES, RETRY, Frame, encode
 
 DIALOGUES: Final = sorted((Path(__file__).parent / "dialogues").glob("*.json"))
-#: How long one step may take before the client is said to hang.
+#: How long a step may take before the client is considered hung.
 STEP_SECONDS: Final = 30.0
-#: A driver builds itself before its first answer.
+#: Timeout for a driver's first response, which includes the time it takes to build itself.
 _START_SECONDS: Final = 600.0
-#: A timer of the client that a dialogue is not about. It neither ends a slow step nor rescues a client that hangs.
+#: The value for client timeouts that a dialogue is not testing. It is long enough that it neither interrupts a slow
+#: step nor hides a hung client.
 _NEVER_MS: Final = 600_000
-#: Of the PING behind WELCOME.
+#: The id of the PING that is sent right after WELCOME.
 _FIRST_PING: Final = 2**40
-#: A client rounds up, and may have looked at its clock a moment before the call.
+#: Timing tolerance, because a client rounds up and may have read its clock just before the call.
 _ROUNDING_MS: Final = 100
-#: A client need not hold more than 4096 unread frames that it has not asked for.
+#: A client is not required to buffer more than 4096 unread, unsolicited frames.
 _BURST_FRAMES: Final = 4_000
-#: Time in which a client that does not wait would send its request. A correct one never fails by it.
+#: How long to watch for a request that the client should be holding back. This delay can never cause a correct client
+#: to fail.
 _QUIET_SECONDS: Final = 0.2
 _WELCOME: Final = {
     "minor": 0,
@@ -44,26 +46,26 @@ _WELCOME: Final = {
 
 
 class Failed(Exception):
-    """The client did not do what it must."""
+    """Raised when the client does not behave as required."""
 
 
 class Stage:
-    """What a dialogue has come to."""
+    """The state of a running dialogue."""
 
     def __init__(self, driver: Driver, gateways: Gateways, timeout_ms: int) -> None:
         self._driver = driver
         self._timeout_ms = timeout_ms
         self._gateways = gateways
         self._connection: Connection | None = None
-        #: Names of the dialogue: answers of the client to come, and ids of its requests.
+        #: The client's pending responses and its request ids, keyed by the names used in the dialogue.
         self._answers: dict[str, asyncio.Future[dict[str, Any]]] = {}
         self._requests: dict[str, int] = {}
         self._ignored: list[str] = []
-        #: Of the last HELLO.
+        #: The features requested in the most recent HELLO.
         self._features: list[str] = []
 
     async def step(self, step: dict[str, Any]) -> None:
-        """Do one step; its first key says which."""
+        """Execute one step. The step's first key determines its type."""
         name, value = next(iter(step.items()))
         rest = {key: each for key, each in step.items() if key != name}
         await getattr(self, f"_{name}")(value, **rest)
@@ -73,7 +75,7 @@ class Stage:
         assert self._connection is not None, "no session was accepted"
         return self._connection
 
-    # --- the client -------------------------------------------------------------------------------
+    # --- client steps -----------------------------------------------------------------------------
 
     async def _client(self, do: str, name: str = "", **arguments: object) -> None:
         self._answers[name or do] = self._driver.tell(do, **arguments)
@@ -84,7 +86,7 @@ class Stage:
         if not _contains(answer, expected):
             raise Failed(f"{name}: the client says {json.dumps(answer)}")
 
-    # --- the gateways -----------------------------------------------------------------------------
+    # --- gateway steps ----------------------------------------------------------------------------
 
     async def _accept(self, where: str, token: str = "", **fields: object) -> None:
         earlier = self._connection
@@ -96,13 +98,14 @@ class Stage:
             if where == "elsewhere" and earlier and not self._gateways.has_moved_from(earlier):
                 raise Failed("the client came back to the member that it had to leave")
             connection.send("WELCOME", 0, encode("Welcome", _WELCOME | fields))
-            # If WELCOME comes too late for the client, it has given this connection up and makes another one.
+            # Check that the client is still connected. If WELCOME arrived too late, the client has abandoned this
+            # connection and will open a new one.
             connection.send("PING", _FIRST_PING)
             if await connection.pongs.get() is not None or connection.frames_taken > 1:
                 return
 
     async def _hello(self, token: str = "") -> Connection:
-        """Wait for the next connection that brings a HELLO."""
+        """Wait for the next connection on which the client sends HELLO."""
         hello = None
         while hello is None:
             self._connection = await self._gateways.connections.get()
@@ -117,7 +120,7 @@ class Stage:
         return self._session
 
     async def _hang(self, dead_after_ms: int) -> None:
-        """Let the first member say WELCOME and no more, until the client has tried another one."""
+        """Make the first member stop responding after WELCOME, until the client has tried another member."""
         times = {"ping_interval_ms": dead_after_ms // 3, "dead_after_ms": dead_after_ms}
         first = connection = await self._hello()
         while True:
@@ -126,7 +129,7 @@ class Stage:
             await self._gateways.wait_successor(connection)
             if self._gateways.has_moved_from(first):
                 return
-            # A client that had no turn itself for so long may come back.
+            # The client may reconnect to the same member if its own process was stalled for the whole timeout.
             connection = await self._hello()
 
     async def _turn_away(self, error: str, until: str) -> None:
@@ -153,7 +156,7 @@ class Stage:
         await self._serve_until(until, flood)
 
     async def _serve_until(self, name: str, serve: Callable[[Connection], Awaitable[None]]) -> None:
-        """Treat every HELLO alike, until the client has answered a command."""
+        """Handle every HELLO with `serve` until the client has completed the named command."""
 
         async def serve_all() -> None:
             while True:
@@ -176,11 +179,11 @@ class Stage:
                 return frame
 
     def _is_ignored(self, frame: Frame) -> bool:
-        # An idle watch asks for progress whenever its timer says so.
+        # An idle watch can request progress at any point, whenever its timer fires.
         return frame.message in (*self._ignored, "WatchProgressRequest")
 
     async def _quiet(self, _: object) -> None:
-        """Let the client get to the commands so far; it must not have sent anything for them."""
+        """Give the client time to process the commands so far, and check that it has not sent any requests."""
         await self._driver.tell("has_fence")
         await asyncio.sleep(_QUIET_SECONDS)
         await self._ping(_FIRST_PING)
@@ -228,14 +231,14 @@ class Stage:
         self._session.send("GOAWAY", 0, encode("GoAway", fields))
 
     async def _stream(self, to: str, first: int, last: int) -> None:
-        """Send an event for each revision, as far as there is credit, and the rest when there is more."""
+        """Send one event per revision, pausing whenever the stream runs out of credit."""
         stream = self._requests[to]
         for revision in range(first, last + 1):
             await self._session.wait_credit(stream)
             self._session.respond(stream, _event(revision))
 
     async def _exhaust(self, to: str, first: int) -> None:
-        """Send events from a revision on, until there is no credit; the client must not grant any more."""
+        """Send events from revision `first` until credit runs out, and check that the client grants no more."""
         stream = self._requests[to]
         while self._session.has_credit(stream):
             self._session.respond(stream, _event(first))
@@ -245,7 +248,7 @@ class Stage:
             raise Failed("the client grants credit for events that nobody has read")
 
     async def _ping(self, number: int) -> None:
-        """Wait until the client has read everything up to here."""
+        """Wait until the client has read everything sent so far."""
         self._session.send("PING", number)
         answer = await self._session.pongs.get()
         if answer is None:
@@ -291,7 +294,7 @@ def _error(name: str, **fields: object) -> bytes:
 
 
 def _contains(found: Any, expected: Any) -> bool:
-    """Say whether everything that is expected is there; lists are compared as a whole."""
+    """Return whether `found` contains everything in `expected`. Lists must match element by element."""
     if expected is None:
         return True
     if isinstance(expected, dict):
@@ -312,7 +315,7 @@ def _patience(driver: Driver) -> float:
 
 
 async def play(dialogue: dict[str, Any], driver: Driver) -> str:
-    """Play a dialogue; return what the client did wrong, "" if nothing."""
+    """Run a dialogue and return a description of the client's failure, or "" if it passed."""
     gateways = Gateways()
     await gateways.start(dialogue.get("members", 2))
     options = {"timeout_ms": _NEVER_MS, **dialogue.get("open", {})}
@@ -328,7 +331,7 @@ async def play(dialogue: dict[str, Any], driver: Driver) -> str:
             async with asyncio.timeout(STEP_SECONDS):
                 await stage.step(step)
         step = {"client": "close"}
-        # The ports stay taken until then: a client that still runs would come to whoever gets them next.
+        # Keep the ports open until the client has closed, or it might connect to the next server that uses them.
         closed = await asyncio.wait_for(driver.tell("close"), STEP_SECONDS)
         if "ok" not in closed:
             raise Failed(f"the client says {json.dumps(closed)}")

@@ -1,4 +1,4 @@
-"""The driver of zetcd's Python client; README.md says what a driver does."""
+"""The conformance driver for zetcd's Python client. README.md describes the driver interface."""
 
 from __future__ import annotations
 
@@ -14,7 +14,7 @@ from zetcd.messages.kv import Event, EventType
 
 
 class Session:
-    """The client of one dialogue."""
+    """The client instance used for one dialogue."""
 
     def __init__(
         self,
@@ -108,7 +108,7 @@ def _described(event: Event) -> dict[str, str]:
 
 
 async def answer(session: Session, number: int, do: str, arguments: dict[str, Any]) -> None:
-    """Do a command and say what came of it."""
+    """Execute a command and print its result."""
     result: dict[str, Any]
     try:
         result = {"ok": await getattr(session, do)(**arguments)}
@@ -119,7 +119,7 @@ async def answer(session: Session, number: int, do: str, arguments: dict[str, An
 
 
 async def main() -> None:
-    """Take commands until the input ends."""
+    """Process commands until standard input is closed."""
     reader = asyncio.StreamReader(limit=1 << 24)
     loop = asyncio.get_running_loop()
     await loop.connect_read_pipe(lambda: asyncio.StreamReaderProtocol(reader), sys.stdin)

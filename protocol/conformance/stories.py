@@ -1,6 +1,7 @@
-"""Stories on a real cluster in which a paused member executes requests late. All clients play each one at once.
+"""Scenarios in which a paused member of a real cluster executes requests late.
 
-A story is a generator of three parts: before the pause, during it, and after the members have resumed.
+Each scenario, or story, is a generator with three phases: before the pause, during the pause, and after the members
+have resumed. All clients run each story concurrently.
 """
 
 from __future__ import annotations
@@ -19,9 +20,10 @@ from zetcd.errors import ZetcdError
 Story = Callable[[Party, Driver, str], AsyncGenerator[None, None]]
 
 _TIMEOUT_MS: Final = 2_000
-#: Long enough to queue up, and for the pause to begin.
+#: A lock timeout that is long enough for the client to join the queue and for the pause to begin.
 _WAIT_MS: Final = 4_000
-#: The outage continues this long after the clients have given up: longer than a few attempts at a clean-up.
+#: How long the outage continues after the clients have given up. This is long enough for several cleanup attempts to
+#: fail.
 _OUTAGE_SECONDS: Final = 7.0
 
 
@@ -40,7 +42,7 @@ async def late_put(_party: Party, driver: Driver, key: str) -> AsyncGenerator[No
 
 
 async def late_lock(party: Party, driver: Driver, name: str) -> AsyncGenerator[None, None]:
-    """A lock request that is executed after the release leaves no key."""
+    """A lock request that is executed after the lock was released does not leave a key behind."""
     await insist(driver, "lock", key=name)
     await insist(driver, "unlock", key=name)
     yield
@@ -51,7 +53,7 @@ async def late_lock(party: Party, driver: Driver, name: str) -> AsyncGenerator[N
 
 
 async def late_clean_up(party: Party, driver: Driver, name: str) -> AsyncGenerator[None, None]:
-    """The clean-up of a waiter that gave up does not delete the key with which it holds the lock later."""
+    """A delayed cleanup of an abandoned lock attempt does not delete the key from a later, successful attempt."""
     waiting = await _queue_up(party, driver, name)
     yield
     await waiting
@@ -63,7 +65,7 @@ async def late_clean_up(party: Party, driver: Driver, name: str) -> AsyncGenerat
 
 
 async def outage(party: Party, driver: Driver, name: str) -> AsyncGenerator[None, None]:
-    """A waiter that gives up while no member answers deletes its key afterwards."""
+    """A client that stops waiting for a lock during an outage deletes its key once the cluster is back."""
     waiting = await _queue_up(party, driver, name)
     yield
     await waiting
@@ -76,7 +78,7 @@ STORIES: Final[tuple[Story, ...]] = (late_put, late_lock, late_clean_up, outage)
 
 
 async def _queue_up(party: Party, driver: Driver, name: str) -> asyncio.Task[object]:
-    """Let the client wait behind an owner; return its command, which gives up by itself."""
+    """Make the client wait for a lock that is already held. Return the task, which eventually times out."""
     await insist(driver, "lock", key=f"{name}-for-the-lease")
     await party.observer.put(f"{name}/owner".encode(), b"")
     waiting: asyncio.Task[object] = asyncio.create_task(
@@ -91,7 +93,7 @@ async def _queue_up(party: Party, driver: Driver, name: str) -> asyncio.Task[obj
 
 
 async def _catch_up(node: Node) -> None:
-    """Return once a member that was paused has proposed what waited in it: a later put has come through."""
+    """Wait until a resumed member has proposed its queued requests, as shown by a new put succeeding."""
 
     async def has_written() -> bool:
         async with AsyncClient(node.endpoint) as client:
@@ -104,7 +106,7 @@ async def _catch_up(node: Node) -> None:
 
 
 async def tell(party: Party, story: Story) -> dict[str, str]:
-    """Play a story to all clients; return why each failed, or nothing."""
+    """Run a story with all clients, and return each client's failure message, which is empty if it passed."""
     cluster = party.cluster
     used, other = await asyncio.to_thread(cluster.followers)
     party.observe_at(other)
@@ -130,7 +132,7 @@ async def tell(party: Party, story: Story) -> dict[str, str]:
 
 
 async def tell_all(clients: dict[str, Sequence[str]]) -> int:
-    """Play every story to the clients; say how it went, and return the number of failures."""
+    """Run every story with the given clients, print the results, and return the number of failures."""
     failed = 0
     async with party_of(clients) as party:
         for story in STORIES:

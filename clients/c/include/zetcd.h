@@ -1,10 +1,11 @@
 /**
- * libzetcd: a client of zetcd's native protocol.
+ * libzetcd: a client library for zetcd's native protocol.
  *
- * Blocking calls and an event loop can be mixed. A client belongs to one thread at a time; several clients
- * may be used in several threads. After fork() only the parent may go on with a client.
+ * Blocking calls can be mixed with the event loop API. A client must be used by only one thread at a time, but
+ * different threads may use different clients. After fork(), only the parent may continue to use a client.
  *
- * Every function that can fail takes a zetcd_error, which may be NULL, and returns its number: 0 = done.
+ * Every function that can fail takes a pointer to a zetcd_error, which may be NULL, and returns the error number, or
+ * 0 on success.
  */
 #ifndef ZETCD_H
 #define ZETCD_H
@@ -24,69 +25,73 @@ extern "C" {
 #define ZETCD_API
 #endif
 
-/** One client: it has a session with one member at a time, and goes on with another one by itself. */
+/** A client handle. The client has a session with one member at a time and fails over automatically. */
 typedef struct zetcd zetcd;
 
-/** Any bytes. The library puts a zero byte behind those that it returns, which size does not count. */
+/**
+ * An arbitrary byte string. Strings returned by the library are NUL-terminated; size does not include the terminator.
+ */
 typedef struct zetcd_bytes {
     const char *data;
     size_t size;
 } zetcd_bytes;
 
-/** Return a C text as bytes. */
+/** Wrap a NUL-terminated string in a zetcd_bytes. */
 static inline zetcd_bytes zetcd_text(const char *text)
 {
     zetcd_bytes bytes = {text, strlen(text)};
     return bytes;
 }
 
-/** A message of one of several types: tag is an enum zetcd_tag, message points to that type. */
+/** A tagged message. tag is an enum zetcd_tag value, and message points to a struct of the corresponding type. */
 typedef struct zetcd_any {
     int tag;
     const void *message;
 } zetcd_any;
 
-/** What a condition compares with: bytes for a value, a number for everything else. */
+/** The operand of a comparison: a byte string when comparing a key's value, and a number otherwise. */
 typedef struct zetcd_operand {
     bool is_bytes;
     int64_t number;
     zetcd_bytes bytes;
 } zetcd_operand;
 
-/** Numbers of errors that no server sends; enum zetcd_error_number has the others. */
+/** Client-side error numbers. See enum zetcd_error_number for the errors that a server can return. */
 enum zetcd_local_error {
     /** No member could be reached. */
     ZETCD_ERROR_NOT_CONNECTED = -1,
-    /** Memory could not be had. */
+    /** Memory allocation failed. */
     ZETCD_ERROR_NO_MEMORY = -2,
-    /** A blocking call was made from inside a callback, or the client has too many calls already. */
+    /** A blocking call was made from inside a callback, or the client has too many pending calls. */
     ZETCD_ERROR_BUSY = -3,
 };
 
-/** Why something failed. */
+/** Describes why a call failed. */
 typedef struct zetcd_error {
-    /** 0 = nothing failed. Otherwise a zetcd_error_number, a zetcd_local_error, or a number of the future. */
+    /**
+     * 0 on success. Otherwise a zetcd_error_number, a zetcd_local_error, or an error number added in a later release.
+     */
     int number;
-    /** Code of gRPC, as etcd's clients see it: 14 = UNAVAILABLE. */
+    /** The gRPC status code that an etcd client would receive, such as 14 for UNAVAILABLE. */
     int code;
-    /** A change may have been made, or not. If this is false, nothing was changed. */
+    /** True if the write's outcome is unknown. If false, nothing was changed. */
     bool may_have_happened;
-    /** The same call may succeed later, and to repeat it does no harm. */
+    /** True if the call is safe to retry and may succeed later. */
     bool is_retryable;
-    /** Of a watch whose history is gone: the first revision that can still be watched. */
+    /** The oldest revision that can still be watched. Set if a watch failed because its history was compacted. */
     int64_t compact_revision;
-    /** For people. It begins with etcd's text, if etcd has one. */
+    /** A human-readable message. It starts with the corresponding etcd error message, if there is one. */
     char text[256];
 } zetcd_error;
 
-/** Free a response that any function or callback has handed over; NULL is nothing. */
+/** Free a response that was returned by a function or passed to a callback. Passing NULL is a no-op. */
 ZETCD_API void zetcd_free(void *response);
 
 /**
- * Send a request and wait for its answer, at most for the client's timeout.
+ * Send a request and wait until the response arrives or the client's timeout expires.
  *
- * A request that changes something is sent once, unless a server says that nothing was done.
- * zetcd_call_put, zetcd_call_txn and so on do the same with types.
+ * A write request is retried only if the server reports that it had no effect. zetcd_call_put, zetcd_call_txn and
+ * similar functions are type-safe wrappers for zetcd_call.
  *
  * @param tag       the request's type, for example ZETCD_PUT_REQUEST
  * @param request   points to that type
@@ -98,71 +103,81 @@ ZETCD_API int zetcd_call(zetcd *client, int tag, const void *request, void **res
 
 /* --- Clients ------------------------------------------------------------------------------------------ */
 
-/** How a client behaves. Zeros are the defaults. */
+/** Client options. A field that is left at zero takes its default value. */
 typedef struct zetcd_options {
-    /** Milliseconds that a call may take, retries and fail-over included; 0 = 5000. */
+    /** Timeout for each call in milliseconds, including retries and failover. 0 means the default of 5000. */
     int64_t timeout_ms;
-    /** Milliseconds that a member has to accept a session; 0 = 2000. */
+    /** How long to wait for a member to accept a session, in milliseconds. 0 means the default of 2000. */
     int64_t connect_timeout_ms;
-    /** Who logs in, now and whenever a token has ended; NULL = nobody. */
+    /** The user to log in as, or NULL to skip login. The client logs in again whenever its token expires. */
     const char *user;
     const char *password;
-    /** Of somebody who has logged in already; NULL = none. */
+    /** An auth token from an earlier login, or NULL. */
     const char *token;
     /**
-     * File with the members' public keys (lines "curve-public KEY NAME"); NULL = nothing is encrypted.
-     * Both files are read again for each connection.
+     * Path of a file containing the members' public keys, one "curve-public KEY NAME" per line, or NULL to disable
+     * encryption. This file and key_file are reread for each connection.
      */
     const char *server_keys_file;
-    /** File with the client's own key ("curve-secret KEY NAME"); NULL = a new key for each connection. */
+    /** Path of the client's key file ("curve-secret KEY NAME"), or NULL to generate a key for each connection. */
     const char *key_file;
-    /** What the client calls itself in the server's log; NULL = "libzetcd". */
+    /** The name that identifies this client in the server's log. Defaults to "libzetcd" if NULL. */
     const char *name;
-    /** Calls that may be unanswered at the same time; more fail with ZETCD_ERROR_BUSY. 0 = 20000. */
+    /** Maximum number of pending calls. Further calls fail with ZETCD_ERROR_BUSY. 0 means the default of 20000. */
     size_t calls_max;
-    /** Longest frame that is taken from a server, in bytes; 0 = 256 MiB. */
+    /** Maximum size of a frame received from a server, in bytes. 0 means the default of 256 MiB. */
     int64_t frame_bytes_max;
 } zetcd_options;
 
 /**
- * Make a client. It connects when it is first used.
+ * Create a client. The connection is established on first use.
  *
  * @param endpoints  tcp://host:port of one or more members, with commas between them
  * @param options    may be NULL
- * @return NULL if an argument is wrong or a file cannot be used
+ * @return the client, or NULL if an argument is invalid or a key file cannot be loaded
  */
 ZETCD_API zetcd *zetcd_open(const char *endpoints, const zetcd_options *options, zetcd_error *error);
 
-/** End a client, with its watches. Calls without an answer are forgotten; their callbacks are not called. */
+/** Close a client and all of its watches. Pending calls are discarded without invoking their callbacks. */
 ZETCD_API void zetcd_close(zetcd *client);
 
-/** Change how long calls may take from now on; 0 = as the client was opened. */
+/** Set the timeout for subsequent calls. Pass 0 to restore the timeout that the client was opened with. */
 ZETCD_API void zetcd_set_timeout(zetcd *client, int64_t timeout_ms);
 
 /**
- * Whether a write whose outcome is unknown is fenced: it has happened before the next read or write of this client,
- * or it never will. False before the first call, and while a member runs a version before 0.3.0.
+ * Return whether writes with an unknown outcome are fenced. A fenced write is applied either before this client's
+ * next read or write, or not at all. The result is false before the first call, and while any member is running a
+ * version older than 0.3.0.
  */
 ZETCD_API bool zetcd_has_fence(const zetcd *client);
 
-/** A mistake in the options that keeps a client from connecting. */
+/** Configuration errors that prevent a client from connecting. */
 enum zetcd_connect_failure {
     ZETCD_CONNECT_FAILURE_NONE,
-    /** The port does not speak the native protocol. */
+    /** The server on this port does not speak the native protocol. */
     ZETCD_CONNECT_FAILURE_WRONG_PORT,
-    /** Only one side encrypts, or one side does not know the key of the other. */
+    /** Encryption is enabled on only one side, or one side does not recognize the other's key. */
     ZETCD_CONNECT_FAILURE_KEYS_REFUSED
 };
 
-/** After ZETCD_ERROR_NOT_CONNECTED: say whether the endpoints or the keys have made the last connection fail. */
+/**
+ * Report whether the last connection attempt failed because of the endpoints or the keys. Call this after getting
+ * ZETCD_ERROR_NOT_CONNECTED.
+ */
 ZETCD_API enum zetcd_connect_failure zetcd_last_connect_failure(const zetcd *client);
 
 enum zetcd_log_level { ZETCD_LOG_INFO, ZETCD_LOG_WARNING };
 
-/** Takes one line, without its end. It must not use the client. The threads of leases call it too. */
+/**
+ * A callback that receives one log line without a trailing newline. The callback must not use the client, and is also
+ * invoked from lease keep-alive threads.
+ */
 typedef void zetcd_log(void *context, enum zetcd_log_level level, const char *line);
 
-/** Log connections, fences, lost leases and failed releases, also those of later leases; NULL = log nothing. */
+/**
+ * Set the callback that logs connections, fences, lost leases and failed lock releases. Leases created after this call
+ * also use the callback. Pass NULL to disable logging.
+ */
 ZETCD_API void zetcd_set_log(zetcd *client, zetcd_log *function, void *context);
 
 /* --- Keys --------------------------------------------------------------------------------------------- */
@@ -170,17 +185,17 @@ ZETCD_API void zetcd_set_log(zetcd *client, zetcd_log *function, void *context);
 /** Write a key. */
 ZETCD_API int zetcd_put(zetcd *client, zetcd_bytes key, zetcd_bytes value, zetcd_error *error);
 
-/** Read a key: found->kvs_count is 0 if it does not exist. Free what was found. */
+/** Read a key. found->kvs_count is 0 if the key does not exist. The caller must free the response. */
 ZETCD_API int zetcd_get(zetcd *client, zetcd_bytes key, zetcd_range_response **found, zetcd_error *error);
 
-/** Read every key that begins with a prefix, in order. Free what was found. */
+/** Read all keys with the given prefix, in key order. The caller must free the response. */
 ZETCD_API int zetcd_get_prefix(zetcd *client, zetcd_bytes prefix, zetcd_range_response **found, zetcd_error *error);
 
-/** Delete a key; deleted (may be NULL) takes how many there were. */
+/** Delete a key. If deleted is not NULL, it receives the number of keys deleted. */
 ZETCD_API int zetcd_delete(zetcd *client, zetcd_bytes key, int64_t *deleted, zetcd_error *error);
 
 /**
- * Make a range of a prefix: key and range_end of a request or a watch.
+ * Compute the key and range_end that make a request or watch cover a prefix.
  *
  * @param room  for the end of the range: prefix.size bytes, at least 1. It must live as long as the request.
  */
@@ -188,113 +203,121 @@ ZETCD_API void zetcd_prefix(zetcd_bytes prefix, char *room, zetcd_bytes *key, ze
 
 /* --- Watches ------------------------------------------------------------------------------------------ */
 
-/** A watch: it goes on across connections and members, without loss or repeat. */
+/** A watch handle. The watch resumes after a reconnect or failover without missing or duplicating events. */
 typedef struct zetcd_watch zetcd_watch;
 
-/** Called from zetcd_step when a watch has something new: zetcd_watch_next will say what. */
+/** Called from zetcd_step when a watch has an update. Use zetcd_watch_next to retrieve the update. */
 typedef void zetcd_watch_ready(void *context);
 
 /**
- * Begin a watch, and wait until a member has it.
+ * Start a watch and wait until a member has registered it.
  *
  * @param request  key, range_end, start_revision (0 = from now on) and so on
  */
 ZETCD_API zetcd_watch *zetcd_watch_open(zetcd *client, const zetcd_watch_create_request *request, zetcd_error *error);
 
-/** Begin a watch without waiting; ready may be NULL. */
+/** Start a watch without blocking. The ready callback may be NULL. */
 ZETCD_API zetcd_watch *zetcd_watch_begin(zetcd *client, const zetcd_watch_create_request *request,
     zetcd_watch_ready *ready, void *context, zetcd_error *error);
 
-/** Return the store's revision when the watch began; 0 = no member has it yet. */
+/** Return the store revision at which the watch was created, or 0 if no member has registered it yet. */
 ZETCD_API int64_t zetcd_watch_revision(const zetcd_watch *watch);
 
 /**
- * Take the next response of a watch. What nobody takes, the server keeps back.
+ * Receive the next watch response. The server holds back further responses if the caller stops reading.
  *
  * @param timeout_ms  0 = only what has arrived; -1 = wait for ever
  * @param response    takes the response, NULL if there was none in time; free it. One without events is progress
- * @return not 0 if the watch has ended: after a compaction error->compact_revision says where to begin anew
+ * @return nonzero if the watch has terminated. After a compaction, error->compact_revision is the revision to
+ * restart from
  */
 ZETCD_API int zetcd_watch_next(
     zetcd_watch *watch, int64_t timeout_ms, zetcd_watch_response **response, zetcd_error *error);
 
-/** End a watch. */
+/** Close a watch. */
 ZETCD_API void zetcd_watch_close(zetcd_watch *watch);
 
 /* --- Leases, locks, elections --------------------------------------------------------------------------- */
 
-/** A lease that a thread of its own keeps alive, with a connection of its own. Any thread may look at it. */
+/** A lease that is kept alive by a dedicated thread over a separate connection. It can be queried from any thread. */
 typedef struct zetcd_lease zetcd_lease;
 
-/** Get a lease and keep it alive. At least 10 s are sensible: it must outlive a change of leader. */
+/**
+ * Grant a lease and keep it alive. A TTL of at least 10 s is recommended, so that the lease survives a leader change.
+ */
 ZETCD_API zetcd_lease *zetcd_lease_keep(zetcd *client, int64_t ttl_seconds, zetcd_error *error);
 
-/** Return the id for put requests. */
+/** Return the lease id, for use in put requests. */
 ZETCD_API int64_t zetcd_lease_id(const zetcd_lease *lease);
 
-/** Whether the lease has ended, or may have: nothing that hangs on it is owned any more. */
+/** Return whether the lease is gone or may have expired. If so, the caller no longer owns anything attached to it. */
 ZETCD_API bool zetcd_lease_is_lost(const zetcd_lease *lease);
 
 /**
- * Revoke a lease, which deletes its keys, and free it. After an error the lease ends by itself, with its TTL.
- * Locks that wait with it in other threads fail.
+ * Revoke a lease, deleting its keys, and free the handle. If revocation fails, the lease expires when its TTL runs
+ * out. Lock calls that are waiting with this lease in other threads will fail.
  */
 ZETCD_API int zetcd_lease_end(zetcd *client, zetcd_lease *lease, zetcd_error *error);
 
 /**
- * Wait until a lock is held. The lock is etcd's: other clients of etcd and zetcd can contend for it.
- * A second call with the same lease and name waits like any other contender.
- * After a failure, its key is deleted in the background, for as long as the lease lives.
+ * Block until a lock is acquired. The lock uses etcd's locking protocol, so other etcd and zetcd clients can contend
+ * for it. A second call with the same lease and name waits like any other contender. If the call fails, the library
+ * keeps trying to delete its lock key in the background for as long as the lease is alive.
  *
  * @param timeout_ms     how long to wait for its owner: 0 = only if it is free; -1 = for ever.
  *                       Each request to the cluster has the client's own timeout
  * @param fencing_token  takes a number that grows with every owner. Pass it to what the lock protects:
  *                       a process that was stopped for longer than its lease has lost the lock without noticing
- * @return ZETCD_ERROR_DEADLINE_EXCEEDED if somebody else has it
+ * @return ZETCD_ERROR_DEADLINE_EXCEEDED if the lock is still held by another owner
  */
 ZETCD_API int zetcd_lock(zetcd *client, const zetcd_lease *lease, zetcd_bytes name, int64_t timeout_ms,
     int64_t *fencing_token, zetcd_error *error);
 
-/** Whether a lock or a lead is not given back and its lease lives, as far as this process knows. */
+/** Return whether a lock or leadership is still held and its lease is alive, as far as this process knows. */
 ZETCD_API bool zetcd_lock_is_held(const zetcd_lease *lease, zetcd_bytes name, int64_t fencing_token);
 
-/** Bytes that the key of a lock needs beyond those of its name. */
+/** Number of bytes that a lock key requires in addition to the lock name. */
 #define ZETCD_LOCK_KEY_EXTRA 18
 
 /**
- * Return the key that stands for a lease in a lock or an election.
+ * Return the key that represents a lease in a lock or election.
  *
  * @param room  for the key: name.size + ZETCD_LOCK_KEY_EXTRA bytes
  */
 ZETCD_API zetcd_bytes zetcd_lock_key(const zetcd_lease *lease, zetcd_bytes name, char *room);
 
-/** Return the condition of a transaction that shall only succeed while the lock with this key and token is held. */
+/** Return a comparison that makes a transaction succeed only while the lock with this key and token is held. */
 ZETCD_API zetcd_compare zetcd_lock_is_owner(zetcd_bytes key, int64_t fencing_token);
 
 /**
- * Give a lock back; does nothing if it was lost already.
- * After an error the lease keeps trying while it lives, and another call waits for the same release.
+ * Release a lock, or do nothing if it has already been lost. If the release fails, it is retried in the background
+ * for as long as the lease is alive, and calling this function again waits for that pending release.
  */
 ZETCD_API int zetcd_unlock(
     zetcd *client, const zetcd_lease *lease, zetcd_bytes name, int64_t fencing_token, zetcd_error *error);
 
-/** Wait until this candidate leads, as zetcd_lock; value is what it says to others. */
+/**
+ * Like zetcd_lock, but for an election. Block until this candidate is elected leader, and publish value to observers.
+ */
 ZETCD_API int zetcd_campaign(zetcd *client, const zetcd_lease *lease, zetcd_bytes name, zetcd_bytes value,
     int64_t timeout_ms, int64_t *fencing_token, zetcd_error *error);
 
-/** Say something else as the leader; ZETCD_ERROR_ELECTION_NOT_LEADER if it does not lead any more. */
+/** Update the leader's value. Fails with ZETCD_ERROR_ELECTION_NOT_LEADER if the caller is no longer the leader. */
 ZETCD_API int zetcd_proclaim(zetcd *client, const zetcd_lease *lease, zetcd_bytes name, int64_t fencing_token,
     zetcd_bytes value, zetcd_error *error);
 
-/** Let another one lead, as zetcd_unlock does. */
+/** Give up leadership so that another candidate can be elected. Behaves like zetcd_unlock. */
 ZETCD_API int zetcd_resign(
     zetcd *client, const zetcd_lease *lease, zetcd_bytes name, int64_t fencing_token, zetcd_error *error);
 
-/** Read who leads: leader->kvs[0]. ZETCD_ERROR_ELECTION_NO_LEADER if nobody does. Free the answer. */
+/**
+ * Read the current leader's key into leader->kvs[0]. Fails with ZETCD_ERROR_ELECTION_NO_LEADER if there is no leader.
+ * The caller must free the response.
+ */
 ZETCD_API int zetcd_leader(zetcd *client, zetcd_bytes name, zetcd_range_response **leader, zetcd_error *error);
 
 /**
- * Wait for another leader, or for another value of the known one. Changes between two calls are skipped.
+ * Wait until the leader or its value changes. Intermediate changes between two calls are not reported.
  *
  * @param known       mod_revision of the leader's key that was returned last; 0 = none
  * @param timeout_ms  0 = do not wait; -1 = wait for ever
@@ -306,16 +329,16 @@ ZETCD_API int zetcd_observe(zetcd *client, zetcd_bytes name, int64_t known, int6
 /* --- Event loops ---------------------------------------------------------------------------------------- */
 
 /**
- * Return a file descriptor that stays the same. Wait until it can be read, then call zetcd_step: nothing
- * else is needed, no timer either. Do not read from it.
+ * Return the client's file descriptor, which never changes. Call zetcd_step whenever the descriptor becomes
+ * readable; no timer or other event source is required. Do not read from the descriptor.
  */
 ZETCD_API int zetcd_fd(const zetcd *client);
 
-/** Do what is due, without waiting: send, receive, call callbacks. */
+/** Send, receive and invoke callbacks as needed, without blocking. */
 ZETCD_API void zetcd_step(zetcd *client);
 
 /**
- * Called from zetcd_step with the outcome of a call. It may submit further calls, and must not block.
+ * Called from zetcd_step when a call completes. The callback may submit further calls, but must not block.
  *
  * @param error     number 0 = success; valid only now
  * @param response  now the callee's: free it. NULL after an error
@@ -323,15 +346,18 @@ ZETCD_API void zetcd_step(zetcd *client);
 typedef void zetcd_done(void *context, const zetcd_error *error, void *response);
 
 /**
- * Send a request without waiting.
+ * Send a request without waiting for the response.
  *
  * @param timeout_ms  0 = the client's
- * @return a number for zetcd_cancel; 0 = it was refused, done will not be called
+ * @return a call id for zetcd_cancel, or 0 if the request was rejected, in which case done will not be called
  */
 ZETCD_API uint64_t zetcd_submit(zetcd *client, int tag, const void *request, int64_t timeout_ms, zetcd_done *done,
     void *context, zetcd_error *error);
 
-/** Forget a call: done will not be called. A change may have happened; the client fences it. */
+/**
+ * Cancel a call without invoking its done callback. A canceled write may already have been applied; the client fences
+ * it so that it cannot be applied later.
+ */
 ZETCD_API void zetcd_cancel(zetcd *client, uint64_t call);
 
 #ifdef __cplusplus

@@ -210,14 +210,14 @@ enum zetcd_error_number {
     ZETCD_ERROR_HELD_FOR_CUTOVER = 191,
 };
 
-/** Order of a range; NONE with a target other than KEY behaves as ASCEND. */
+/** The sort order for range results. NONE is treated as ASCEND if the sort target is not KEY. */
 enum zetcd_sort_order {
     ZETCD_SORT_ORDER_NONE = 0,
     ZETCD_SORT_ORDER_ASCEND = 1,
     ZETCD_SORT_ORDER_DESCEND = 2,
 };
 
-/** Field that a range is sorted by. */
+/** The field by which range results are sorted. */
 enum zetcd_sort_target {
     ZETCD_SORT_TARGET_KEY = 0,
     ZETCD_SORT_TARGET_VERSION = 1,
@@ -226,7 +226,7 @@ enum zetcd_sort_target {
     ZETCD_SORT_TARGET_VALUE = 4,
 };
 
-/** Relation that a compare asks for. */
+/** The operator used in a comparison. */
 enum zetcd_compare_result {
     ZETCD_COMPARE_RESULT_EQUAL = 0,
     ZETCD_COMPARE_RESULT_GREATER = 1,
@@ -234,7 +234,7 @@ enum zetcd_compare_result {
     ZETCD_COMPARE_RESULT_NOT_EQUAL = 3,
 };
 
-/** Field that a compare looks at. */
+/** The field of a key that a comparison tests. */
 enum zetcd_compare_target {
     ZETCD_COMPARE_TARGET_VERSION = 0,
     ZETCD_COMPARE_TARGET_CREATE = 1,
@@ -243,19 +243,19 @@ enum zetcd_compare_target {
     ZETCD_COMPARE_TARGET_LEASE = 4,
 };
 
-/** What happened to a key. */
+/** The type of change made to a key. */
 enum zetcd_event_type {
     ZETCD_EVENT_TYPE_PUT = 0,
     ZETCD_EVENT_TYPE_DELETE = 1,
 };
 
-/** Events that a watcher does not want. */
+/** A filter that excludes one type of event from a watch. */
 enum zetcd_watch_filter {
     ZETCD_WATCH_FILTER_NOPUT = 0,
     ZETCD_WATCH_FILTER_NODELETE = 1,
 };
 
-/** What to do with alarms. */
+/** The operation that an AlarmRequest performs. */
 enum zetcd_alarm_action {
     ZETCD_ALARM_ACTION_GET = 0,
     ZETCD_ALARM_ACTION_ACTIVATE = 1,
@@ -263,8 +263,8 @@ enum zetcd_alarm_action {
 };
 
 /**
- * What is wrong with a member. While an alarm of any member is on, all members refuse what it
- * forbids.
+ * The condition that an alarm reports. While an alarm is active for any member, its restrictions
+ * apply to the entire cluster.
  */
 enum zetcd_alarm_type {
     ZETCD_ALARM_TYPE_NONE = 0,
@@ -272,14 +272,14 @@ enum zetcd_alarm_type {
     ZETCD_ALARM_TYPE_CORRUPT = 2,
 };
 
-/** What to do about a downgrade. */
+/** The operation that a DowngradeRequest performs. */
 enum zetcd_downgrade_action {
     ZETCD_DOWNGRADE_ACTION_VALIDATE = 0,
     ZETCD_DOWNGRADE_ACTION_ENABLE = 1,
     ZETCD_DOWNGRADE_ACTION_CANCEL = 2,
 };
 
-/** What a permission allows. */
+/** The type of access that a permission grants. */
 enum zetcd_permission_type {
     ZETCD_PERMISSION_TYPE_READ = 0,
     ZETCD_PERMISSION_TYPE_WRITE = 1,
@@ -406,1265 +406,1458 @@ typedef struct zetcd_limit zetcd_limit;
 typedef struct zetcd_limit_use zetcd_limit_use;
 
 /**
- * Keeps the writes of a session, up to a request id, from being executed from now on. Since zetcd
- * 0.3.0.
+ * Prevents a session's outstanding writes, up to a given request id, from being executed later.
+ * Added in zetcd 0.3.0.
  */
 struct zetcd_fence_request {
-    /** From the WELCOME of the session that sent the writes. */
+    /** The secret from the WELCOME frame of the session that sent the writes. */
     zetcd_bytes fence_secret;
-    /** Writes with this request id or a lower one are fenced. */
+    /** The highest request id to fence. All writes with lower ids are also fenced. */
     uint64_t last_id;
-    /** Not 0: asks which writes from this id to last_id were executed. */
+    /**
+     * If nonzero, the response reports which writes with ids from first_id to last_id were
+     * executed.
+     */
     uint64_t first_id;
     /**
-     * With first_id: a header revision that the session had received before it sent that request;
-     * 0 = none.
+     * A revision from a response header that the session received before it sent request first_id,
+     * or 0 if there is none. Used only with first_id.
      */
     int64_t revision;
 };
 
-/** Where the store stood. The cluster id and the member id are those of the session's WELCOME. */
+/**
+ * The store revision and Raft term at the time of a response. The cluster id and member id are
+ * provided in the session's WELCOME frame.
+ */
 struct zetcd_response_header {
-    /** Current revision, or that of the change. */
+    /**
+     * The current store revision or, if the request made a change, the revision of that change.
+     */
     int64_t revision;
-    /** Raft term of the serving member. */
+    /** The responding member's Raft term. */
     int64_t raft_term;
 };
 
-/** Answers FenceRequest: each of these writes was executed before, or never will be. */
+/**
+ * The response to a FenceRequest. It guarantees that each fenced write either has already been
+ * executed or never will be.
+ */
 struct zetcd_fence_response {
-    /** Where the store stood. */
+    /** The response header. */
     zetcd_response_header header;
     /**
-     * executed is complete. False if it was not asked for, or if the member does not remember that
-     * far back.
+     * Whether the executed list is complete. False if the list was not requested or the member's
+     * records do not go back far enough.
      */
     bool is_known;
-    /** Ids of the writes that were executed without an error, ascending. */
+    /** The request ids of the writes that were executed successfully, in ascending order. */
     const uint64_t *executed;
     size_t executed_count;
 };
 
-/** A key at some revision. */
+/** A key-value pair as of a particular revision. */
 struct zetcd_key_value {
-    /** Any bytes, not empty. */
+    /** The key, which can be any non-empty byte string. */
     zetcd_bytes key;
-    /** Revision of the put that created the key. */
+    /** The revision at which the key was created. */
     int64_t create_revision;
-    /** Revision of the last change. */
+    /** The revision at which the key was last modified. */
     int64_t mod_revision;
-    /** Number of puts since creation, from 1; 0 in a tombstone. */
+    /**
+     * The number of times the key has been written since it was created, starting at 1. A
+     * tombstone has version 0.
+     */
     int64_t version;
-    /** Any bytes. */
+    /** The value, which can be any byte string. */
     zetcd_bytes value;
-    /** Lease the key is attached to; 0 = none. */
+    /** The id of the lease that the key is attached to, or 0 if it has no lease. */
     int64_t lease;
 };
 
-/** Reads a key or the range [key, range_end). */
+/** Reads a single key or all keys in the range [key, range_end). */
 struct zetcd_range_request {
-    /** First key of the range. */
+    /** The key to read, or the first key in the range. */
     zetcd_bytes key;
     /**
-     * Empty = one key; one zero byte = all keys from key on; else the first key behind the range.
-     * See 7.2.
+     * The exclusive end of the range. Leave it empty to select only key, or use a single zero byte
+     * to select all keys from key onward. See section 7.2.
      */
     zetcd_bytes range_end;
-    /** Keys returned at most; 0 (or less) = all. */
+    /** The maximum number of keys to return. If 0 or negative, there is no limit. */
     int64_t limit;
-    /** 0 (or less) = current. */
+    /** The revision to read at. If 0 or negative, the current revision is used. */
     int64_t revision;
-    /** Another value: etcdserver: invalid sort option. A zetcd_sort_order. */
+    /**
+     * The order in which to sort the results. An unknown value fails with etcdserver: invalid sort
+     * option. A zetcd_sort_order.
+     */
     int64_t sort_order;
-    /** As sort_order. A zetcd_sort_target. */
+    /**
+     * The field to sort the results by. An unknown value fails with etcdserver: invalid sort
+     * option. A zetcd_sort_target.
+     */
     int64_t sort_target;
-    /** Answer from local state, possibly old, without a quorum. */
+    /**
+     * If true, the member reads from its local store without contacting a quorum, so the result
+     * may be stale.
+     */
     bool serializable;
-    /** Leave the values empty. */
+    /** If true, keys are returned without their values. */
     bool keys_only;
-    /** Return count only. */
+    /** If true, only count is returned. */
     bool count_only;
-    /** Inclusive bounds, 0 = off. */
+    /** The inclusive lower bound on the mod revision of returned keys, or 0 for no bound. */
     int64_t min_mod_revision;
-    /** As above. */
+    /** The inclusive upper bound on the mod revision of returned keys, or 0 for no bound. */
     int64_t max_mod_revision;
-    /** As above. */
+    /** The inclusive lower bound on the create revision of returned keys, or 0 for no bound. */
     int64_t min_create_revision;
-    /** As above. */
+    /** The inclusive upper bound on the create revision of returned keys, or 0 for no bound. */
     int64_t max_create_revision;
 };
 
-/** Answers RangeRequest. */
+/** The response to a RangeRequest. */
 struct zetcd_range_response {
-    /** Where the store stood. */
+    /** The response header. */
     zetcd_response_header header;
-    /** The keys found; in a PARTIAL, the next of them. */
+    /**
+     * The matching key-value pairs. In a PARTIAL frame, this contains the next batch of results.
+     */
     const zetcd_key_value *kvs;
     size_t kvs_count;
-    /** The limit cut the result. */
+    /** Whether the results were truncated by limit. */
     bool more;
-    /** Keys in the range, ignoring limit and revision filters. */
+    /** The total number of keys in the range, regardless of the limit and revision filters. */
     int64_t count;
 };
 
-/** Writes one key. */
+/** Writes a single key. */
 struct zetcd_put_request {
-    /** Not empty. */
+    /** The key to write. Must not be empty. */
     zetcd_bytes key;
     /** The new value. */
     zetcd_bytes value;
-    /** Lease to attach the key to; 0 = none. */
+    /** The id of the lease to attach the key to, or 0 for no lease. */
     int64_t lease;
-    /** Return what the key held before. */
+    /** If true, the response includes the previous key-value pair. */
     bool prev_kv;
-    /** Keep the value; value must be empty and the key must exist. */
+    /** If true, the key keeps its current value. The key must exist, and value must be empty. */
     bool ignore_value;
-    /** Keep the lease; lease must be 0 and the key must exist. */
+    /** If true, the key keeps its current lease. The key must exist, and lease must be 0. */
     bool ignore_lease;
 };
 
-/** Answers PutRequest. */
+/** The response to a PutRequest. */
 struct zetcd_put_response {
-    /** Where the store stood. */
+    /** The response header. */
     zetcd_response_header header;
-    /** Only if asked for and there was one. */
+    /** The previous key-value pair, if it was requested and the key existed. */
     const zetcd_key_value *prev_kv;
 };
 
-/** Writes one key with a lease of its own. See 5.8. */
+/** Writes a single key and attaches it to its own lease. See section 5.8. */
 struct zetcd_put_ttl_request {
-    /** Not empty. */
+    /** The key to write. Must not be empty. */
     zetcd_bytes key;
     /** The new value. */
     zetcd_bytes value;
-    /** Seconds, at least 1; raised silently to the minimum TTL. */
+    /**
+     * The requested TTL in seconds, which must be at least 1. A value below the server's minimum
+     * TTL is silently raised to that minimum.
+     */
     int64_t ttl;
-    /** Return what the key held before. */
+    /** If true, the response includes the previous key-value pair. */
     bool prev_kv;
-    /** Keep the value; value must be empty and the key must exist. */
+    /** If true, the key keeps its current value. The key must exist, and value must be empty. */
     bool ignore_value;
-    /** Id of the lease; 0 = the server chooses. */
+    /** The id to use for the lease, or 0 to let the server choose one. */
     int64_t id;
 };
 
-/** Answers PutTTLRequest. */
+/** The response to a PutTTLRequest. */
 struct zetcd_put_ttl_response {
-    /** Where the store stood. */
+    /** The response header. */
     zetcd_response_header header;
-    /** Id of the lease. */
+    /** The id of the key's lease. */
     int64_t id;
-    /** Effective TTL in seconds. */
+    /** The TTL that was actually granted, in seconds. */
     int64_t ttl;
-    /** Only if asked for and there was one. */
+    /** The previous key-value pair, if it was requested and the key existed. */
     const zetcd_key_value *prev_kv;
 };
 
-/** Deletes a key or a range. */
+/** Deletes a single key or a range of keys. */
 struct zetcd_delete_range_request {
-    /** First key of the range. */
+    /** The key to delete, or the first key in the range. */
     zetcd_bytes key;
-    /** As in RangeRequest. */
+    /** The exclusive end of the range, with the same conventions as in RangeRequest. */
     zetcd_bytes range_end;
-    /** Return what the keys held. */
+    /** If true, the response includes the deleted key-value pairs. */
     bool prev_kv;
 };
 
-/** Answers DeleteRangeRequest. */
+/** The response to a DeleteRangeRequest. */
 struct zetcd_delete_range_response {
-    /** Where the store stood. */
+    /** The response header. */
     zetcd_response_header header;
-    /** Number of keys deleted; 0 makes no revision. */
+    /** The number of keys deleted. If it is 0, no new revision was created. */
     int64_t deleted;
-    /** Only if asked for. */
+    /** The deleted key-value pairs, if they were requested. */
     const zetcd_key_value *prev_kvs;
     size_t prev_kvs_count;
 };
 
-/** One condition of a transaction. */
+/** A condition in a transaction. */
 struct zetcd_compare {
-    /** Relation between the key's field (left) and operand (right). A zetcd_compare_result. */
+    /**
+     * The comparison operator. The key's field is the left-hand side, and operand is the right-
+     * hand side. A zetcd_compare_result.
+     */
     int64_t result;
-    /** Field to compare. A zetcd_compare_target. */
+    /** The field to compare. A zetcd_compare_target. */
     int64_t target;
-    /** Not empty. */
+    /** The key to test. Must not be empty. */
     zetcd_bytes key;
-    /** bin for VALUE, an integer for every other target. */
+    /** The value to compare against: bin if the target is VALUE, and an integer otherwise. */
     zetcd_operand operand;
-    /** The condition must hold for every key in the range. */
+    /**
+     * The exclusive end of a range to test. If set, the condition must be true for every key in
+     * the range.
+     */
     zetcd_bytes range_end;
 };
 
-/** Compares, then executes one of two lists of operations atomically. */
+/**
+ * Atomically evaluates a list of conditions and executes one of two lists of operations, depending
+ * on the result.
+ */
 struct zetcd_txn_request {
-    /** All must hold for success; evaluated before any operation. */
+    /**
+     * The conditions that must all be true for success to run. They are evaluated before any
+     * operation is executed.
+     */
     const zetcd_compare *compare;
     size_t compare_count;
     /**
-     * Operations if they hold, each tagged. One of zetcd_range_request, zetcd_put_request,
-     * zetcd_delete_range_request, zetcd_txn_request.
+     * The operations to execute if all conditions are true. Each is encoded as a tagged message.
+     * One of zetcd_range_request, zetcd_put_request, zetcd_delete_range_request,
+     * zetcd_txn_request.
      */
     const zetcd_any *success;
     size_t success_count;
     /**
-     * Operations if they do not. One of zetcd_range_request, zetcd_put_request,
-     * zetcd_delete_range_request, zetcd_txn_request.
+     * The operations to execute if any condition is false. One of zetcd_range_request,
+     * zetcd_put_request, zetcd_delete_range_request, zetcd_txn_request.
      */
     const zetcd_any *failure;
     size_t failure_count;
 };
 
-/** Answers TxnRequest; one response for each operation of the executed branch. */
+/**
+ * The response to a TxnRequest. It contains one response for each operation in the branch that was
+ * executed.
+ */
 struct zetcd_txn_response {
-    /** Where the store stood. */
+    /** The response header. */
     zetcd_response_header header;
-    /** Whether all compares held. */
+    /** Whether all conditions were true. */
     bool succeeded;
     /**
-     * Tagged responses of the executed operations, in order. One of zetcd_range_response,
-     * zetcd_put_response, zetcd_delete_range_response, zetcd_txn_response.
+     * The responses to the executed operations, in order. Each is encoded as a tagged message. One
+     * of zetcd_range_response, zetcd_put_response, zetcd_delete_range_response,
+     * zetcd_txn_response.
      */
     const zetcd_any *responses;
     size_t responses_count;
 };
 
-/** Drops the history before revision. */
+/** Discards the key history before a given revision. */
 struct zetcd_compaction_request {
-    /** Becomes the oldest readable revision. */
+    /** The revision to compact to. It becomes the oldest revision that can be read. */
     int64_t revision;
-    /** Wait until the removal is done. */
+    /**
+     * If true, the server does not respond until the compacted data has been physically removed.
+     */
     bool physical;
 };
 
-/** Answers CompactionRequest. */
+/** The response to a CompactionRequest. */
 struct zetcd_compaction_response {
-    /** Where the store stood. */
+    /** The response header. */
     zetcd_response_header header;
 };
 
 /** Creates a lease. */
 struct zetcd_lease_grant_request {
-    /** Seconds; raised silently to the minimum TTL. */
+    /**
+     * The requested TTL in seconds. A value below the server's minimum TTL is silently raised to
+     * that minimum.
+     */
     int64_t ttl;
     /**
-     * 0 = the server chooses. The gateway fills it in before proposing, so that all members agree.
+     * The id to use for the lease, or 0 to let the server choose one. The gateway chooses the id
+     * before proposing the request, so all members use the same one.
      */
     int64_t id;
 };
 
-/** Answers LeaseGrantRequest. */
+/** The response to a LeaseGrantRequest. */
 struct zetcd_lease_grant_response {
-    /** Where the store stood. */
+    /** The response header. */
     zetcd_response_header header;
-    /** Of the new lease. */
+    /** The id of the new lease. */
     int64_t id;
-    /** Effective TTL in seconds. */
+    /** The TTL that was actually granted, in seconds. */
     int64_t ttl;
 };
 
-/** Ends a lease and deletes its keys in one revision. */
+/** Revokes a lease and deletes all of its keys in a single revision. */
 struct zetcd_lease_revoke_request {
-    /** Of the lease. */
+    /** The id of the lease to revoke. */
     int64_t id;
 };
 
-/** Answers LeaseRevokeRequest. */
+/** The response to a LeaseRevokeRequest. */
 struct zetcd_lease_revoke_response {
-    /** Where the store stood. */
+    /** The response header. */
     zetcd_response_header header;
 };
 
-/** Renews a lease; answered by the leader's lessor, never proposed. */
+/** Renews a lease. The leader's lessor handles this request without going through the log. */
 struct zetcd_lease_keep_alive_request {
-    /** Of the lease. */
+    /** The id of the lease to renew. */
     int64_t id;
 };
 
-/** Answers LeaseKeepAliveRequest; ttl 0 = expired, revoked or unknown. */
+/**
+ * The response to a LeaseKeepAliveRequest. A ttl of 0 means that the lease has expired, has been
+ * revoked or does not exist.
+ */
 struct zetcd_lease_keep_alive_response {
-    /** Where the store stood. */
+    /** The response header. */
     zetcd_response_header header;
-    /** As asked. */
+    /** The lease id from the request. */
     int64_t id;
-    /** Seconds until it expires from now; 0 = it is expired, revoked or unknown. */
+    /**
+     * The number of seconds until the lease expires, or 0 if it has already expired, has been
+     * revoked or does not exist.
+     */
     int64_t ttl;
 };
 
-/** Asks for the remaining TTL; answered by the leader's lessor, never proposed. */
+/**
+ * Returns a lease's remaining TTL. The leader's lessor handles this request without going through
+ * the log.
+ */
 struct zetcd_lease_time_to_live_request {
-    /** Of the lease. */
+    /** The id of the lease to look up. */
     int64_t id;
-    /** List the attached keys. */
+    /** If true, the response lists the keys attached to the lease. */
     bool keys;
 };
 
-/** Answers LeaseTimeToLiveRequest; ttl -1 = unknown or expired. */
+/**
+ * The response to a LeaseTimeToLiveRequest. A ttl of -1 means that the lease has expired or does
+ * not exist.
+ */
 struct zetcd_lease_time_to_live_response {
-    /** Where the store stood. */
+    /** The response header. */
     zetcd_response_header header;
-    /** As asked. */
+    /** The lease id from the request. */
     int64_t id;
-    /** Remaining seconds; -1 = unknown or expired. */
+    /** The remaining TTL in seconds, or -1 if the lease has expired or does not exist. */
     int64_t ttl;
-    /** Seconds a keep-alive gives it. */
+    /**
+     * The granted TTL, in seconds. Each keep-alive resets the lease's remaining time to this
+     * value.
+     */
     int64_t granted_ttl;
-    /** Attached keys, if asked for. */
+    /** The keys attached to the lease, if they were requested. */
     const zetcd_bytes *keys;
     size_t keys_count;
 };
 
-/** Lists the leases of the serving member; linearizable in zetcd. */
+/** Lists the leases on the responding member. In zetcd, this read is linearizable. */
 struct zetcd_lease_leases_request {
     /** Nothing: C wants a field. */
     bool unused;
 };
 
-/** Answers LeaseLeasesRequest; ids sorted by granted TTL, then id. */
+/** The response to a LeaseLeasesRequest. */
 struct zetcd_lease_leases_response {
-    /** Where the store stood. */
+    /** The response header. */
     zetcd_response_header header;
-    /** Ids, sorted by granted TTL, then id. */
+    /** The lease ids, sorted by granted TTL and then by id. */
     const int64_t *leases;
     size_t leases_count;
 };
 
-/** Adds a watcher to a stream; opens the stream when it is its first request. */
+/**
+ * Adds a watcher to a stream. If this is the first request on the stream, it also opens the
+ * stream.
+ */
 struct zetcd_watch_create_request {
-    /** Must equal the request id of the frame. */
+    /** The id of the watch stream. Must match the frame's request id. */
     uint64_t stream_id;
-    /** First key; empty = every key from the first possible one. */
+    /**
+     * The key to watch, or the first key in the range. If empty, the range starts at the lowest
+     * possible key.
+     */
     zetcd_bytes key;
-    /** As in RangeRequest. */
+    /** The exclusive end of the range, with the same conventions as in RangeRequest. */
     zetcd_bytes range_end;
-    /** 0 = from the next revision on. */
+    /** The revision to start watching from, or 0 to start at the next revision. */
     int64_t start_revision;
-    /** Send progress also when nothing happens. */
+    /** If true, the server sends progress notifications even when there are no events. */
     bool progress_notify;
-    /** Events not wanted. A zetcd_watch_filter. */
+    /** The event types to filter out. A zetcd_watch_filter. */
     const int64_t *filters;
     size_t filters_count;
-    /** Send what a key held before each event. */
+    /** If true, each event includes the previous key-value pair. */
     bool prev_kv;
-    /** 0 = the server chooses. */
+    /** The id to use for the watcher, or 0 to let the server choose one. */
     int64_t watch_id;
-    /** Large responses may be split. */
+    /** If true, the server may split large responses into fragments. */
     bool fragment;
-    /** End the stream when the member has no leader. See 6.6. */
+    /** If true, the stream is closed when the member has no leader. See section 6.6. */
     bool need_leader;
 };
 
-/** Everything the server says on a watch stream. */
+/** The message that the server uses for all events and notifications on a watch stream. */
 struct zetcd_watch_response {
-    /** Where the store stood. */
+    /** The response header. */
     zetcd_response_header header;
     /**
-     * Counts the messages of the stream from 1; a gap means loss: reconnect and resume by
-     * revision.
+     * The message's sequence number within the stream, starting at 1. A gap means that messages
+     * were lost, in which case the client should reconnect and resume each watcher by revision.
+     * See section 6.5.
      */
     int64_t sequence;
-    /** -1 = the whole stream (progress), or a watcher that never existed (refused creation). */
+    /**
+     * The id of the watcher. It is -1 in a progress notification for the entire stream, and in the
+     * response to a rejected create request.
+     */
     int64_t watch_id;
-    /** First response of a new watcher. */
+    /** Whether this is the first response for a new watcher. */
     bool created;
-    /** Last response of a watcher; with created: it never existed. */
+    /**
+     * Whether this is the final response for the watcher. If created is also set, the create
+     * request was rejected.
+     */
     bool canceled;
-    /** Not 0: the history needed is gone; a new watcher can start here. */
+    /**
+     * If nonzero, the history that the watcher needs has been compacted. A new watcher can start
+     * from this revision.
+     */
     int64_t compact_revision;
-    /** See 6.2. */
+    /** The reason the watcher was canceled. See section 6.2. */
     zetcd_bytes cancel_reason;
-    /** More fragments of the same revision follow. */
+    /** Whether more fragments of the same revision will follow. */
     bool fragment;
-    /** In revision order. */
+    /** The events, in revision order. */
     const zetcd_event *events;
     size_t events_count;
 };
 
-/** One change of one key; a DELETE's kv has only key and mod_revision. */
+/** A single change to a key. For a DELETE event, kv contains only key and mod_revision. */
 struct zetcd_event {
-    /** What happened. A zetcd_event_type. */
+    /** The type of change. A zetcd_event_type. */
     int64_t type;
-    /** The key after it; a DELETE has only key and mod_revision. */
+    /**
+     * The key-value pair after the change. For a DELETE event, only key and mod_revision are set.
+     */
     zetcd_key_value kv;
-    /** The key before it, if asked for and still known. */
+    /** The key-value pair before the change, if it was requested and is still available. */
     const zetcd_key_value *prev_kv;
 };
 
 /**
- * One member of the cluster, as etcd's Member; stored by apply, and the context of a ConfChange.
+ * A cluster member, equivalent to etcd's Member. Internally, this message is also stored by the
+ * apply actor and used as the context of a ConfChange.
  */
 struct zetcd_member {
-    /** Unsigned 64 bits. */
+    /** The member id, an unsigned 64-bit integer. */
     uint64_t id;
-    /** Empty until the member has started once. */
+    /** The member's name. Empty until the member starts for the first time. */
     zetcd_bytes name;
-    /** Where other members reach it. */
+    /** The URLs that other members use to connect to this member. */
     const zetcd_bytes *peer_urls;
     size_t peer_urls_count;
-    /** URLs of the etcd API. */
+    /** The URLs on which the member serves the etcd API. */
     const zetcd_bytes *client_urls;
     size_t client_urls_count;
-    /** It does not vote. */
+    /** Whether the member is a learner (a non-voting member). */
     bool is_learner;
-    /** URLs of the native protocol. */
+    /** The URLs on which the member serves the native protocol. */
     const zetcd_bytes *native_urls;
     size_t native_urls_count;
 };
 
-/** Lists the members. */
+/** Lists the members of the cluster. */
 struct zetcd_member_list_request {
-    /** False: as the serving member knows it. */
+    /**
+     * Whether to perform a linearizable read. If false, the member returns its local view of the
+     * membership.
+     */
     bool linearizable;
 };
 
-/** Answers MemberListRequest; sorted by id. */
+/** The response to a MemberListRequest. */
 struct zetcd_member_list_response {
-    /** Where the store stood. */
+    /** The response header. */
     zetcd_response_header header;
-    /** Sorted by id. */
+    /** All members of the cluster, sorted by id. */
     const zetcd_member *members;
     size_t members_count;
 };
 
-/** Adds a member; it has no name until it has started. */
+/** Adds a member to the cluster. The new member has no name until it starts. */
 struct zetcd_member_add_request {
     /**
-     * Where other members will reach it: 1 to 16, each tcp://host:port (or http://, which means
-     * the same but gives another id, or https://: with TLS).
+     * Between 1 and 16 URLs that other members will use to connect to the new member. Use
+     * tcp://host:port, or https:// for TLS. The http:// scheme is equivalent to tcp:// but results
+     * in a different member id.
      */
     const zetcd_bytes *peer_urls;
     size_t peer_urls_count;
-    /** It gets the log and does not vote. */
+    /** If true, the member is added as a learner, which replicates the log but does not vote. */
     bool is_learner;
 };
 
-/** Answers MemberAddRequest once the change is applied at the member that was asked. */
+/**
+ * The response to a MemberAddRequest. It is sent once the responding member has applied the
+ * change.
+ */
 struct zetcd_member_add_response {
-    /** Its revision is 0, as in etcd. */
+    /** The response header. As in etcd, its revision is 0. */
     zetcd_response_header header;
-    /** The new one. */
+    /** The newly added member. */
     zetcd_member member;
-    /** All of them, sorted by id. */
+    /** All members of the cluster, including the new one, sorted by id. */
     const zetcd_member *members;
     size_t members_count;
 };
 
-/** Removes a member for good: its id never comes back. */
+/** Permanently removes a member from the cluster. Its id is never reused. */
 struct zetcd_member_remove_request {
-    /** The member. */
+    /** The id of the member to remove. */
     uint64_t id;
 };
 
-/** Answers MemberRemoveRequest once the change is applied at the member that was asked. */
+/**
+ * The response to a MemberRemoveRequest. It is sent once the responding member has applied the
+ * change.
+ */
 struct zetcd_member_remove_response {
-    /** Its revision is 0. */
+    /** The response header. Its revision is always 0. */
     zetcd_response_header header;
-    /** Who is left, sorted by id. */
+    /** The remaining members, sorted by id. */
     const zetcd_member *members;
     size_t members_count;
 };
 
-/** Tells the cluster where a member is reached from now on. */
+/** Updates a member's peer URLs. */
 struct zetcd_member_update_request {
-    /** The member. */
+    /** The id of the member to update. */
     uint64_t id;
-    /** As in MemberAddRequest. */
+    /** The new peer URLs, in the same format as in MemberAddRequest. */
     const zetcd_bytes *peer_urls;
     size_t peer_urls_count;
 };
 
-/** Answers MemberUpdateRequest once the change is applied at the member that was asked. */
+/**
+ * The response to a MemberUpdateRequest. It is sent once the responding member has applied the
+ * change.
+ */
 struct zetcd_member_update_response {
-    /** Its revision is 0. */
+    /** The response header. Its revision is always 0. */
     zetcd_response_header header;
-    /** Sorted by id. */
+    /** All members of the cluster, sorted by id. */
     const zetcd_member *members;
     size_t members_count;
 };
 
-/** Makes a voter of a learner that has caught up with the leader. */
+/** Promotes a learner to a voting member. The learner must have caught up with the leader. */
 struct zetcd_member_promote_request {
-    /** The learner. */
+    /** The id of the learner to promote. */
     uint64_t id;
 };
 
-/** Answers MemberPromoteRequest once the change is applied at the member that was asked. */
+/**
+ * The response to a MemberPromoteRequest. It is sent once the responding member has applied the
+ * change.
+ */
 struct zetcd_member_promote_response {
-    /** Its revision is 0. */
+    /** The response header. Its revision is always 0. */
     zetcd_response_header header;
-    /** Sorted by id. */
+    /** All members of the cluster, sorted by id. */
     const zetcd_member *members;
     size_t members_count;
 };
 
-/** Asks the serving member for its own status; needs no leader. */
+/** Returns the status of the responding member. Does not require a leader. */
 struct zetcd_status_request {
     /** Nothing: C wants a field. */
     bool unused;
 };
 
-/** Answers StatusRequest. */
+/** The response to a StatusRequest. */
 struct zetcd_status_response {
-    /** Where the store stood. */
+    /** The response header. */
     zetcd_response_header header;
-    /** Version of the server. */
+    /** The server version. */
     zetcd_bytes version;
-    /** Bytes of the LMDB file. */
+    /** The size of the LMDB file, in bytes. */
     int64_t db_size;
-    /** 0 = no leader known. */
+    /** The leader's member id, or 0 if there is no known leader. */
     uint64_t leader;
-    /** Committed index. */
+    /** The member's Raft commit index. */
     int64_t raft_index;
-    /** Current term. */
+    /** The member's current Raft term. */
     int64_t raft_term;
-    /** Last applied index. */
+    /** The index of the last log entry that the member has applied. */
     int64_t raft_applied_index;
-    /** etcdserver: no leader, and each alarm that is on: memberID:7 alarm:CORRUPT . */
+    /**
+     * The member's current errors: etcdserver: no leader if there is no leader, and an entry such
+     * as memberID:7 alarm:CORRUPT  for each active alarm.
+     */
     const zetcd_bytes *errors;
     size_t errors_count;
-    /** Bytes of pages in use. */
+    /** The total size of the database pages in use, in bytes. */
     int64_t db_size_in_use;
-    /** The member does not vote. */
+    /** Whether the member is a learner (a non-voting member). */
     bool is_learner;
-    /** Version of the tables. */
+    /** The storage schema version. */
     zetcd_bytes storage_version;
-    /** Bytes; 0 = no limit. */
+    /** The storage quota in bytes, or 0 if there is no quota. */
     int64_t db_size_quota;
 };
 
 /**
- * Asks for the serving member's verdict on the cluster; needs neither a leader nor a user. Since
- * zetcd 0.3.0.
+ * Returns the responding member's verdict on cluster health. Does not require a leader or
+ * authentication. Added in zetcd 0.3.0.
  */
 struct zetcd_health_request {
     /** Nothing: C wants a field. */
     bool unused;
 };
 
-/** Answers HealthRequest. */
+/** The response to a HealthRequest. */
 struct zetcd_health_response {
-    /** Where the store stood. */
+    /** The response header. */
     zetcd_response_header header;
-    /** A JSON object; docs/monitoring.md has its fields. */
+    /** The health verdict, as a JSON object. See docs/monitoring.md for its fields. */
     zetcd_bytes verdict;
     /**
-     * The members that were removed, by id; empty while authentication is on and nobody has logged
-     * in.
+     * The members that have been removed from the cluster, sorted by id. Empty if authentication
+     * is enabled and the caller has not logged in.
      */
     const zetcd_member *removed;
     size_t removed_count;
 };
 
 /**
- * Asks who has used the cluster in the last minute; for administrators, needs no leader. Since
- * zetcd 0.4.0.
+ * Reports which clients have used the cluster in the last minute. Restricted to administrators.
+ * Does not require a leader. Added in zetcd 0.4.0.
  */
 struct zetcd_top_request {
     /** Nothing: C wants a field. */
     bool unused;
 };
 
-/** Answers TopRequest. */
+/** The response to a TopRequest. */
 struct zetcd_top_response {
-    /** Where the store stood. */
+    /** The response header. */
     zetcd_response_header header;
-    /** A JSON object; docs/monitoring.md has its fields. */
+    /** The traffic statistics, as a JSON object. See docs/monitoring.md for its fields. */
     zetcd_bytes top;
 };
 
 /**
- * Asks the serving member for its verdict, the members' processes and the last hour; needs no
- * leader. Since zetcd 0.3.0.
+ * Returns the responding member's health verdict, the status of each member's processes, and chart
+ * data for the last hour. Does not require a leader. Added in zetcd 0.3.0.
  */
 struct zetcd_overview_request {
-    /** Only the points of the charts after this time, in seconds since 1970. */
+    /** A Unix time in seconds. Only chart data points after this time are returned. */
     int64_t since;
 };
 
-/** Answers OverviewRequest. */
+/** The response to an OverviewRequest. */
 struct zetcd_overview_response {
-    /** Where the store stood. */
+    /** The response header. */
     zetcd_response_header header;
     /**
-     * A JSON object; docs/console-api.md has its fields. Only the verdict while authentication is
-     * on and nobody has logged in.
+     * The overview, as a JSON object. See docs/console-api.md for its fields. If authentication is
+     * enabled and the caller has not logged in, it contains only the verdict.
      */
     zetcd_bytes overview;
 };
 
 /**
- * Asks for one level of the keys below a prefix, as far as the caller may read them. Since zetcd
- * 0.3.0.
+ * Lists the immediate children of a key prefix, omitting keys that the caller is not permitted to
+ * read. Added in zetcd 0.3.0.
  */
 struct zetcd_children_request {
-    /** Empty = all keys. */
+    /** The prefix to list, or empty for the entire keyspace. */
     zetcd_bytes prefix;
     /**
-     * At most 8 bytes. Keys that have it behind the prefix are listed as one longer prefix; empty
-     * = every key is listed.
+     * The separator between levels, up to 8 bytes long. Keys that contain the separator after the
+     * prefix are grouped under a longer prefix. If empty, each key is a separate child.
      */
     zetcd_bytes separator;
-    /** Only keys that have this right behind the prefix. */
+    /** Restricts the results to keys in which these bytes immediately follow the prefix. */
     zetcd_bytes beginning;
-    /** next of the previous page. */
+    /** The next value from the previous page. */
     zetcd_bytes start;
-    /** At most 500; 0 = 100. */
+    /** The maximum number of results per page, up to 500. If 0, the default of 100 is used. */
     int64_t limit;
-    /** 0 = current. */
+    /** The revision to read at, or 0 for the current revision. */
     int64_t revision;
-    /** Answer from this member's store, which may be old. */
+    /** If true, the member reads from its local store, so the result may be stale. */
     bool serializable;
 };
 
-/** A key, or a prefix that ends with the separator. */
+/** An entry in a key listing: either a key or a prefix that ends with the separator. */
 struct zetcd_child {
-    /** The whole key or prefix. */
+    /** The full key or prefix. */
     zetcd_bytes key;
-    /** Keys with this prefix, at most 100; 0 = it is a key. */
+    /**
+     * The number of keys with this prefix, capped at 100. It is 0 if this entry is a key rather
+     * than a prefix.
+     */
     int64_t count;
-    /** Counting stopped early, so there may be more. */
+    /**
+     * Whether counting stopped early, in which case there may be more keys than count indicates.
+     */
     bool is_partial;
 };
 
-/** Answers ChildrenRequest. */
+/** The response to a ChildrenRequest. */
 struct zetcd_children_response {
-    /** Where the store stood. */
+    /** The response header. */
     zetcd_response_header header;
-    /** In the order of the keys. */
+    /** The children, in key order. */
     const zetcd_child *children;
     size_t children_count;
     /**
-     * Where the next page starts; empty = this is the last one. A page that is not the last may be
-     * empty.
+     * The start value for the next page, or empty if this is the last page. A page can have no
+     * results even if more pages follow.
      */
     zetcd_bytes next;
 };
 
-/** Asks for the changes of one key, the newest first. Since zetcd 0.3.0. */
+/** Lists the changes made to a key, newest first. Added in zetcd 0.3.0. */
 struct zetcd_history_request {
-    /** Not empty. */
+    /** The key to look up. Must not be empty. */
     zetcd_bytes key;
-    /** Only changes before this revision; 0 = all. */
+    /** If nonzero, only changes made before this revision are returned. */
     int64_t before;
-    /** At most 500; 0 = 100. */
+    /** The maximum number of results per page, up to 500. If 0, the default of 100 is used. */
     int64_t limit;
-    /** Answer from this member's store, which may be old. */
+    /** If true, the member reads from its local store, so the result may be stale. */
     bool serializable;
 };
 
-/** A put or a deletion of a key, without the value. */
+/** A put or delete in a key's history. The value is not included. */
 struct zetcd_key_change {
-    /** Of the change. */
+    /** The revision at which the change was made. */
     int64_t revision;
-    /** 1 = the put created the key; 0 = a deletion. */
+    /**
+     * The key's version after the change. It is 1 if the change created the key and 0 if it
+     * deleted the key.
+     */
     int64_t version;
-    /** Size of the value. */
+    /** The size of the value, in bytes. */
     int64_t value_bytes;
-    /** 0 = none. */
+    /** The id of the lease that the key was attached to, or 0 if it had no lease. */
     int64_t lease;
-    /** The serving member applied it no earlier, in seconds since 1970; 0 = not known. */
+    /**
+     * The earliest time at which the responding member could have applied the change, as a Unix
+     * time in seconds, or 0 if unknown.
+     */
     int64_t earliest;
-    /** The serving member applied it no later; 0 = not known. */
+    /**
+     * The latest time at which the responding member could have applied the change, as a Unix time
+     * in seconds, or 0 if unknown.
+     */
     int64_t latest;
 };
 
-/** Answers HistoryRequest. */
+/** The response to a HistoryRequest. */
 struct zetcd_history_response {
-    /** Where the store stood. */
+    /** The response header. */
     zetcd_response_header header;
-    /** The newest first. */
+    /** The changes, newest first. */
     const zetcd_key_change *changes;
     size_t changes_count;
-    /** Older changes follow. */
+    /** Whether older changes are available. */
     bool more;
     /**
-     * Of the changes up to this revision only the newest is left; read its value at this revision.
+     * The revision of the last compaction. Only the most recent change at or before this revision
+     * is retained. To get that change's value, read the key at this revision.
      */
     int64_t compact_revision;
 };
 
 /**
- * Asks how many keys and bytes each child of a prefix has, as far as the caller may read them.
- * Since zetcd 0.4.0.
+ * Returns the key count and size of each child of a prefix, counting only keys that the caller is
+ * permitted to read. Added in zetcd 0.4.0.
  */
 struct zetcd_sizes_request {
-    /** Empty = all keys. */
+    /** The prefix to measure, or empty for the entire keyspace. */
     zetcd_bytes prefix;
     /**
-     * At most 8 bytes. Keys that have it behind the prefix count as one longer prefix; empty =
-     * every key is a child.
+     * The separator between levels, up to 8 bytes long. Keys that contain the separator after the
+     * prefix are grouped under a longer prefix. If empty, each key is a separate child.
      */
     zetcd_bytes separator;
-    /** next of the previous page. */
+    /** The next value from the previous page. */
     zetcd_bytes start;
-    /** List only children with more bytes than this, live and history together. */
+    /**
+     * A size threshold in bytes. Only children whose live data and history together exceed it are
+     * listed.
+     */
     int64_t larger_than;
-    /** Answer from this member's store, which may be old. */
+    /** If true, the member reads from its local store, so the result may be stale. */
     bool serializable;
 };
 
-/** What a key takes, or all keys with a prefix. Bytes are those of keys and values. */
+/**
+ * The space used by a single key or by all keys with a given prefix. Byte counts include both keys
+ * and values.
+ */
 struct zetcd_child_size {
-    /** The key or the prefix. A name of more than 470 bytes is cut there, and becomes a prefix. */
+    /**
+     * The key or prefix. A name longer than 470 bytes is truncated to that length and treated as a
+     * prefix.
+     */
     zetcd_bytes key;
-    /** It stands for all keys that begin with it. */
+    /** Whether this entry represents all keys that begin with key. */
     bool is_prefix;
-    /** Live keys. */
+    /** The number of live keys. */
     int64_t keys;
-    /** Of their newest revisions. */
+    /** The total size of the latest revisions of the live keys, in bytes. */
     int64_t live_bytes;
-    /** Earlier values and deletions that no compaction has removed yet. */
+    /** The number of old values and deletions that have not been compacted yet. */
     int64_t old_revisions;
-    /** Of those. */
+    /** The total size of the old revisions, in bytes. */
     int64_t history_bytes;
 };
 
-/** Answers SizesRequest. The pages add up to the whole. */
+/** The response to a SizesRequest. Sum the results from all pages to get the overall totals. */
 struct zetcd_sizes_response {
-    /** Where the store stood. */
+    /** The response header. */
     zetcd_response_header header;
-    /** Of all children of this page, listed or not. */
+    /** The totals for all children covered by this page, including those that are not listed. */
     zetcd_child_size total;
     /**
-     * In the order of the keys. The first and the last are listed at any size: other pages may
-     * have more of them.
+     * The children, in key order. The first and last are listed regardless of size, because they
+     * may continue on other pages.
      */
     const zetcd_child_size *children;
     size_t children_count;
-    /** Children of this page, listed or not. */
+    /** The number of children covered by this page, including those that are not listed. */
     int64_t child_count;
-    /** Where the next page starts; it is no key. Empty = this is the last page. */
+    /**
+     * An opaque cursor (not a key) to pass as start for the next page, or empty if this is the
+     * last page.
+     */
     zetcd_bytes next;
-    /** An estimate of the live keys on later pages. */
+    /** The estimated number of live keys that remain to be scanned on later pages. */
     int64_t keys_left;
 };
 
 /**
- * Asks for the keys that contain a text, as far as the caller may read them. Since zetcd 0.4.0.
+ * Searches for keys that contain a substring, omitting keys that the caller is not permitted to
+ * read. Added in zetcd 0.4.0.
  */
 struct zetcd_search_request {
-    /** Empty = all keys. */
+    /** The prefix to search under, or empty for the entire keyspace. */
     zetcd_bytes prefix;
-    /** At most 1,024 bytes. Only keys that have this anywhere behind the prefix. */
+    /**
+     * The substring to search for, up to 1,024 bytes long. It can appear anywhere in the key after
+     * the prefix.
+     */
     zetcd_bytes contains;
-    /** Also keys that are deleted, until a compaction removes them. */
+    /** If true, the results include deleted keys that have not been compacted yet. */
     bool deleted;
-    /** next of the previous page. */
+    /** The next value from the previous page. */
     zetcd_bytes start;
-    /** At most 500; 0 = 100. */
+    /** The maximum number of results per page, up to 500. If 0, the default of 100 is used. */
     int64_t limit;
-    /** 0 = each key as it is when its turn comes. */
+    /**
+     * The revision to read at. If 0, each key is read in whatever state it is in when the search
+     * reaches it.
+     */
     int64_t revision;
-    /** Answer from this member's store, which may be old. */
+    /** If true, the member reads from its local store, so the result may be stale. */
     bool serializable;
 };
 
-/** A key that a search has found. */
+/** A key that matched a search. */
 struct zetcd_found_key {
-    /** The whole key. */
+    /** The full key. */
     zetcd_bytes key;
-    /** Of its last change. */
+    /** The revision of the most recent change to the key. */
     int64_t revision;
-    /** That change deleted it. */
+    /** Whether the most recent change deleted the key. */
     bool is_deleted;
 };
 
-/** Answers SearchRequest. A page that is not the last may be empty. */
+/** The response to a SearchRequest. A page can have no results even if more pages follow. */
 struct zetcd_search_response {
-    /** Where the store stood. */
+    /** The response header. */
     zetcd_response_header header;
-    /** In the order of their first 470 bytes. */
+    /** The matching keys, sorted by their first 470 bytes. */
     const zetcd_found_key *keys;
     size_t keys_count;
-    /** Keys that this page has looked at. */
+    /** The number of keys that were scanned to produce this page. */
     int64_t searched;
-    /** Where the next page starts; it is no key. Empty = this is the last page. */
+    /**
+     * An opaque cursor (not a key) to pass as start for the next page, or empty if this is the
+     * last page.
+     */
     zetcd_bytes next;
-    /** An estimate of the live keys on later pages. */
+    /** The estimated number of live keys that remain to be scanned on later pages. */
     int64_t keys_left;
 };
 
 /**
- * Asks for leases in the order of their ids, with the first keys that the caller may read. Since
- * zetcd 0.3.0.
+ * Lists leases in id order, each with the first few attached keys that the caller is permitted to
+ * read. Added in zetcd 0.3.0.
  */
 struct zetcd_lease_page_request {
-    /** The first id. Negative ids follow the positive ones. */
+    /** The lease id at which the page starts. Negative ids sort after positive ids. */
     int64_t start;
-    /** At most 500; 0 = 100. */
+    /** The maximum number of results per page, up to 500. If 0, the default of 100 is used. */
     int64_t limit;
-    /** Keys that are listed for each lease, at most 100. */
+    /** The maximum number of attached keys to list for each lease, up to 100. */
     int64_t keys;
-    /** Answer from this member's store, which may be old. */
+    /** If true, the member reads from its local store, so the result may be stale. */
     bool serializable;
 };
 
-/** A lease and its first keys. */
+/** A lease and the first few keys attached to it. */
 struct zetcd_listed_lease {
-    /** Of the lease. */
+    /** The lease id. */
     int64_t id;
-    /** Seconds. */
+    /** The lease's granted TTL, in seconds. */
     int64_t granted_ttl;
-    /** Its keys that the caller may read, at most 100. */
+    /** The number of attached keys that the caller is permitted to read, capped at 100. */
     int64_t count;
-    /** Counting stopped early, so there may be more. */
+    /**
+     * Whether counting stopped early, in which case there may be more keys than count indicates.
+     */
     bool is_partial;
-    /** The first of them. */
+    /** The first few attached keys that the caller is permitted to read. */
     const zetcd_bytes *keys;
     size_t keys_count;
 };
 
-/** Answers LeasePageRequest. */
+/** The response to a LeasePageRequest. */
 struct zetcd_lease_page_response {
-    /** Where the store stood. */
+    /** The response header. */
     zetcd_response_header header;
-    /** Without those of which the caller may read no key, unless it may read all keys. */
+    /**
+     * The leases on this page. Unless the caller has read access to all keys, a lease is included
+     * only if the caller can read at least one of its keys.
+     */
     const zetcd_listed_lease *leases;
     size_t leases_count;
     /**
-     * Where the next page starts; 0 = this is the last one. A page that is not the last may be
-     * empty.
+     * The start value for the next page, or 0 if this is the last page. A page can have no results
+     * even if more pages follow.
      */
     int64_t next;
 };
 
-/** Asks for the hash of the key-value history up to a revision (0 = current). */
+/** Computes a hash of the key-value history up to a given revision. */
 struct zetcd_hash_kv_request {
-    /** 0 = current. */
+    /** The revision to hash up to, or 0 for the current revision. */
     int64_t revision;
 };
 
-/** Answers HashKVRequest; equal on all members at the same hash_revision. */
+/**
+ * The response to a HashKVRequest. All members return the same hash for the same hash_revision.
+ */
 struct zetcd_hash_kv_response {
-    /** Where the store stood. */
+    /** The response header. */
     zetcd_response_header header;
-    /** CRC-32C over the history. */
+    /** The CRC-32C checksum of the key-value history. */
     int64_t hash;
-    /** Compact revision that the hash takes into account. */
+    /** The compact revision that was used when computing the hash. */
     int64_t compact_revision;
-    /** Revision up to which history was hashed. */
+    /** The revision up to which the history was hashed. */
     int64_t hash_revision;
 };
 
-/** Transfers leadership; only the leader accepts it. */
+/** Transfers leadership to another member. This request must be sent to the leader. */
 struct zetcd_move_leader_request {
-    /** A voter that does not lead. */
+    /** The id of the new leader, which must be a voting member other than the current leader. */
     uint64_t target_id;
 };
 
-/** Answers MoveLeaderRequest once the target leads. */
+/**
+ * The response to a MoveLeaderRequest. It is sent once the target member has become the leader.
+ */
 struct zetcd_move_leader_response {
-    /** Where the store stood. */
+    /** The response header. */
     zetcd_response_header header;
 };
 
-/** Prepares the way back to the previous release, or ends that. Since zetcd 0.4.0. */
+/**
+ * Prepares the cluster for a rollback to the previous release, or cancels the preparation. Added
+ * in zetcd 0.4.0.
+ */
 struct zetcd_downgrade_request {
-    /** What to do. A zetcd_downgrade_action. */
+    /** The operation to perform. A zetcd_downgrade_action. */
     int64_t action;
-    /** The previous release of zetcd, such as 0.3; CANCEL needs none. */
+    /** The previous zetcd release to downgrade to, such as 0.3. Not required for CANCEL. */
     zetcd_bytes version;
 };
 
-/** Answers DowngradeRequest; the verdict says when the members are ready. */
+/**
+ * The response to a DowngradeRequest. Check the health verdict to find out when the members are
+ * ready to be rolled back.
+ */
 struct zetcd_downgrade_response {
-    /** Where the store stood. */
+    /** The response header. */
     zetcd_response_header header;
-    /** The members prepare, or have prepared, the way back. */
+    /**
+     * Whether a downgrade is enabled, meaning that the members are preparing for a rollback or are
+     * ready for one.
+     */
     bool is_enabled;
 };
 
-/** Lists the alarms that are on, or turns one on or off for the whole cluster. */
+/** Lists the active alarms, or activates or deactivates an alarm across the cluster. */
 struct zetcd_alarm_request {
-    /** What to do. A zetcd_alarm_action. */
+    /** The operation to perform. A zetcd_alarm_action. */
     int64_t action;
-    /** Member that the alarm concerns, 0 = not known which; not looked at by get. */
+    /** The id of the member that the alarm applies to, or 0 if unknown. Ignored for GET. */
     uint64_t member_id;
-    /** To list: NONE means all. A zetcd_alarm_type. */
+    /** The alarm type. When listing alarms, NONE matches all types. A zetcd_alarm_type. */
     int64_t alarm;
 };
 
-/** Answers AlarmRequest: the alarms asked for, or the one that was changed, if it was. */
+/**
+ * The response to an AlarmRequest. It contains the requested alarms, or the alarm that the request
+ * changed, if any.
+ */
 struct zetcd_alarm_response {
-    /** Where the store stood. */
+    /** The response header. */
     zetcd_response_header header;
-    /** Sorted by alarm, then member. */
+    /** The alarms, sorted by type and then by member id. */
     const zetcd_alarm_member *alarms;
     size_t alarms_count;
 };
 
 /**
- * Gives the free pages of the serving member's store back to its file system, while it serves. The
- * server sets no deadline; a client that gives up does not stop it.
+ * Releases the free pages in the responding member's store to the file system while the member
+ * continues to serve requests. The server does not impose a deadline, and defragmentation
+ * continues even if the client stops waiting.
  */
 struct zetcd_defragment_request {
     /** Nothing: C wants a field. */
     bool unused;
 };
 
-/** Answers DefragmentRequest once it is done. */
+/** The response to a DefragmentRequest. It is sent once defragmentation is complete. */
 struct zetcd_defragment_response {
-    /** Where the store stood. */
+    /** The response header. */
     zetcd_response_header header;
 };
 
 /**
- * Reads a part of a snapshot of the serving member. The first request, with id 0, makes the
- * snapshot and is answered when it is whole; each further one names it and the bytes read so far.
- * All go to one session's member. The parts, put together, are a snapshot file of etcd: a bbolt
- * database, and the SHA-256 of it in the last 32 bytes. A snapshot that nobody reads on for 60 s
- * is dropped.
+ * Reads one part of a snapshot of the responding member's store. The first request uses id 0 to
+ * create the snapshot, and the server responds once the snapshot is complete. Each subsequent
+ * request specifies the snapshot id and the number of bytes read so far. All requests must be sent
+ * to the same member. When concatenated, the parts form an etcd snapshot file, which is a bbolt
+ * database followed by its 32-byte SHA-256 hash. The snapshot is discarded if it is not read for
+ * 60 s.
  */
 struct zetcd_snapshot_read_request {
-    /** 0 = begin one. */
+    /** The snapshot id, or 0 to create a new snapshot. */
     int64_t id;
-    /** Bytes read so far. */
+    /** The number of bytes read so far. */
     int64_t offset;
 };
 
-/** Answers SnapshotReadRequest; the snapshot is gone once its last part has been sent. */
+/**
+ * The response to a SnapshotReadRequest. The server discards the snapshot after sending its last
+ * part.
+ */
 struct zetcd_snapshot_read_response {
-    /** Where the store stood. */
+    /** The response header. */
     zetcd_response_header header;
-    /** Names the snapshot in the requests that follow. */
+    /** The snapshot id to use in subsequent requests. */
     int64_t id;
-    /** Bytes of the whole file, the SHA-256 at its end included. */
+    /** The total size of the snapshot file in bytes, including the trailing SHA-256 hash. */
     int64_t total_bytes;
-    /** The bytes at the offset, at most 256 KiB. */
+    /** Up to 256 KiB of snapshot data, starting at the requested offset. */
     zetcd_bytes blob;
-    /** Version of what is in the file, as etcd names it. */
+    /** The snapshot's storage version, expressed as an etcd version number. */
     zetcd_bytes version;
 };
 
-/** An alarm that is on. */
+/** An active alarm. */
 struct zetcd_alarm_member {
-    /** 0 = it is not known which member. */
+    /** The id of the member that the alarm applies to, or 0 if unknown. */
     uint64_t member_id;
-    /** What is wrong. A zetcd_alarm_type. */
+    /** The alarm type. A zetcd_alarm_type. */
     int64_t alarm;
 };
 
-/** Turns authentication on. There must be a user root with the role root. */
+/** Enables authentication. A root user with the root role must already exist. */
 struct zetcd_auth_enable_request {
-    /** Void: the server makes the key that signs tokens. */
+    /** Ignored. The server generates the token signing key itself. */
     zetcd_bytes token_key;
 };
 
-/** Answers AuthEnableRequest. */
+/** The response to an AuthEnableRequest. */
 struct zetcd_auth_enable_response {
-    /** Where the store stood. */
+    /** The response header. */
     zetcd_response_header header;
 };
 
-/** Turns authentication off. Every token becomes void. */
+/** Disables authentication and invalidates all tokens. */
 struct zetcd_auth_disable_request {
     /** Nothing: C wants a field. */
     bool unused;
 };
 
-/** Answers AuthDisableRequest. */
+/** The response to an AuthDisableRequest. */
 struct zetcd_auth_disable_response {
-    /** Where the store stood. */
+    /** The response header. */
     zetcd_response_header header;
 };
 
-/** Asks whether authentication is on. */
+/** Returns whether authentication is enabled. */
 struct zetcd_auth_status_request {
     /** Nothing: C wants a field. */
     bool unused;
 };
 
-/** Answers AuthStatusRequest. */
+/** The response to an AuthStatusRequest. */
 struct zetcd_auth_status_response {
-    /** Where the store stood. */
+    /** The response header. */
     zetcd_response_header header;
-    /** Whether authentication is on. */
+    /** Whether authentication is enabled. */
     bool is_enabled;
-    /** Raised by each change of users, roles and permissions. */
+    /** The auth revision, which increases with every change to users, roles or permissions. */
     int64_t auth_revision;
 };
 
-/** Logs the session in: from the answer on it is the user's. A later one changes the user. */
+/**
+ * Logs in as a user. Once the server responds, the session runs as that user. Send the request
+ * again to switch users.
+ */
 struct zetcd_authenticate_request {
-    /** Name of the user. */
+    /** The user name. */
     zetcd_bytes name;
-    /** Unencrypted; see 12. */
+    /** The password, in plaintext; see 12 (Security considerations). */
     zetcd_bytes password;
 };
 
-/** Answers AuthenticateRequest. */
+/** The response to an AuthenticateRequest. */
 struct zetcd_authenticate_response {
-    /** Where the store stood. */
+    /** The response header. */
     zetcd_response_header header;
-    /** May go into the HELLO of other sessions. */
+    /** An authentication token that can be used in the HELLO frame of other sessions. */
     zetcd_bytes token;
 };
 
-/** Makes a user. */
+/** Creates a user. */
 struct zetcd_user_add_request {
-    /** Name of the user. */
+    /** The user name. */
     zetcd_bytes name;
-    /** Unencrypted; at most 72 bytes. */
+    /** The password, in plaintext. Must be at most 72 bytes long. */
     zetcd_bytes password;
-    /** The user logs in by certificate only. */
+    /** If true, the user has no password and must authenticate with a certificate or CURVE key. */
     bool no_password;
-    /** Void: the server hashes the password. */
+    /** Ignored. The server hashes the password itself. */
     zetcd_bytes password_hash;
 };
 
-/** Answers UserAddRequest. */
+/** The response to a UserAddRequest. */
 struct zetcd_user_add_response {
-    /** Where the store stood. */
+    /** The response header. */
     zetcd_response_header header;
 };
 
-/** Asks for the roles of a user. */
+/** Returns the roles granted to a user. */
 struct zetcd_user_get_request {
-    /** Name of the user. */
+    /** The user name. */
     zetcd_bytes name;
 };
 
-/** Answers UserGetRequest. */
+/** The response to a UserGetRequest. */
 struct zetcd_user_get_response {
-    /** Where the store stood. */
+    /** The response header. */
     zetcd_response_header header;
-    /** Names, sorted. */
+    /** The names of the user's roles, in sorted order. */
     const zetcd_bytes *roles;
     size_t roles_count;
 };
 
-/** Asks for the names of all users. */
+/** Lists the names of all users. */
 struct zetcd_user_list_request {
     /** Nothing: C wants a field. */
     bool unused;
 };
 
-/** Answers UserListRequest. */
+/** The response to a UserListRequest. */
 struct zetcd_user_list_response {
-    /** Where the store stood. */
+    /** The response header. */
     zetcd_response_header header;
-    /** Names, sorted. */
+    /** The user names, in sorted order. */
     const zetcd_bytes *users;
     size_t users_count;
 };
 
 /** Deletes a user. */
 struct zetcd_user_delete_request {
-    /** Name of the user. */
+    /** The user name. */
     zetcd_bytes name;
 };
 
-/** Answers UserDeleteRequest. */
+/** The response to a UserDeleteRequest. */
 struct zetcd_user_delete_response {
-    /** Where the store stood. */
+    /** The response header. */
     zetcd_response_header header;
 };
 
-/** Gives a user another password. The user's earlier tokens become void. */
+/** Changes a user's password and invalidates the user's existing tokens. */
 struct zetcd_user_change_password_request {
-    /** Name of the user. */
+    /** The user name. */
     zetcd_bytes name;
-    /** Unencrypted; at most 72 bytes. */
+    /** The new password, in plaintext. Must be at most 72 bytes long. */
     zetcd_bytes password;
-    /** A hash of bcrypt; counts if password is empty. */
+    /** A bcrypt hash of the new password. Used only if password is empty. */
     zetcd_bytes password_hash;
 };
 
-/** Answers UserChangePasswordRequest. */
+/** The response to a UserChangePasswordRequest. */
 struct zetcd_user_change_password_response {
-    /** Where the store stood. */
+    /** The response header. */
     zetcd_response_header header;
 };
 
-/** Gives a role to a user. */
+/** Grants a role to a user. */
 struct zetcd_user_grant_role_request {
-    /** Name of the user. */
+    /** The user name. */
     zetcd_bytes user;
-    /** Name of the role. */
+    /** The role name. */
     zetcd_bytes role;
 };
 
-/** Answers UserGrantRoleRequest. */
+/** The response to a UserGrantRoleRequest. */
 struct zetcd_user_grant_role_response {
-    /** Where the store stood. */
+    /** The response header. */
     zetcd_response_header header;
 };
 
-/** Takes a role from a user. */
+/** Revokes a role from a user. */
 struct zetcd_user_revoke_role_request {
-    /** Name of the user. */
+    /** The user name. */
     zetcd_bytes name;
-    /** Name of the role. */
+    /** The role name. */
     zetcd_bytes role;
 };
 
-/** Answers UserRevokeRoleRequest. */
+/** The response to a UserRevokeRoleRequest. */
 struct zetcd_user_revoke_role_response {
-    /** Where the store stood. */
+    /** The response header. */
     zetcd_response_header header;
 };
 
-/** Makes a role. */
+/** Creates a role. */
 struct zetcd_role_add_request {
-    /** Name of the role. */
+    /** The role name. */
     zetcd_bytes name;
 };
 
-/** Answers RoleAddRequest. */
+/** The response to a RoleAddRequest. */
 struct zetcd_role_add_response {
-    /** Where the store stood. */
+    /** The response header. */
     zetcd_response_header header;
 };
 
-/** Asks for the permissions of a role. */
+/** Returns the permissions granted to a role. */
 struct zetcd_role_get_request {
-    /** Name of the role. */
+    /** The role name. */
     zetcd_bytes role;
 };
 
-/** Answers RoleGetRequest. */
+/** The response to a RoleGetRequest. */
 struct zetcd_role_get_response {
-    /** Where the store stood. */
+    /** The response header. */
     zetcd_response_header header;
-    /** Sorted by key. */
+    /** The role's permissions, sorted by key. */
     const zetcd_permission *permissions;
     size_t permissions_count;
 };
 
-/** Asks for the names of all roles. */
+/** Lists the names of all roles. */
 struct zetcd_role_list_request {
     /** Nothing: C wants a field. */
     bool unused;
 };
 
-/** Answers RoleListRequest. */
+/** The response to a RoleListRequest. */
 struct zetcd_role_list_response {
-    /** Where the store stood. */
+    /** The response header. */
     zetcd_response_header header;
-    /** Names, sorted. */
+    /** The role names, in sorted order. */
     const zetcd_bytes *roles;
     size_t roles_count;
 };
 
-/** Deletes a role, and takes it from every user. */
+/** Deletes a role and revokes it from all users. */
 struct zetcd_role_delete_request {
-    /** Name of the role. */
+    /** The role name. */
     zetcd_bytes role;
 };
 
-/** Answers RoleDeleteRequest. */
+/** The response to a RoleDeleteRequest. */
 struct zetcd_role_delete_response {
-    /** Where the store stood. */
+    /** The response header. */
     zetcd_response_header header;
 };
 
-/** Gives a permission to a role. It replaces one for the same range. */
+/** Grants a permission to a role, replacing any existing permission for the same range. */
 struct zetcd_role_grant_permission_request {
-    /** Name of the role. */
+    /** The role name. */
     zetcd_bytes name;
-    /** What is allowed; must not be nil. */
+    /** The permission to grant. Must not be nil. */
     const zetcd_permission *permission;
 };
 
-/** Answers RoleGrantPermissionRequest. */
+/** The response to a RoleGrantPermissionRequest. */
 struct zetcd_role_grant_permission_response {
-    /** Where the store stood. */
+    /** The response header. */
     zetcd_response_header header;
 };
 
-/** Takes the permission for exactly this range from a role. */
+/** Revokes a permission from a role. The range must exactly match the one that was granted. */
 struct zetcd_role_revoke_permission_request {
-    /** Name of the role. */
+    /** The role name. */
     zetcd_bytes role;
-    /** As it was granted. */
+    /** The key that was specified when the permission was granted. */
     zetcd_bytes key;
-    /** As it was granted. */
+    /** The range end that was specified when the permission was granted. */
     zetcd_bytes range_end;
 };
 
-/** Answers RoleRevokePermissionRequest. */
+/** The response to a RoleRevokePermissionRequest. */
 struct zetcd_role_revoke_permission_response {
-    /** Where the store stood. */
+    /** The response header. */
     zetcd_response_header header;
 };
 
-/** Allows to read or write one key or a range. */
+/** Grants read or write access to a single key or a range of keys. */
 struct zetcd_permission {
-    /** What is allowed. A zetcd_permission_type. */
+    /** The type of access to grant. A zetcd_permission_type. */
     int64_t type;
-    /** First key; must not be empty. */
+    /** The key, or the first key in the range. Must not be empty. */
     zetcd_bytes key;
-    /** As in RangeRequest. */
+    /** The exclusive end of the range, with the same conventions as in RangeRequest. */
     zetcd_bytes range_end;
 };
 
 /**
- * How much one user may use, or everybody together below a prefix. Either user or prefix is given;
- * 0 means no limit.
+ * The resource limits for a single user, or for a key prefix across all users. Set either user or
+ * prefix. In the numeric fields, 0 means unlimited.
  */
 struct zetcd_limit {
-    /** Name of the user. */
+    /** The name of the user that the limit applies to. */
     zetcd_bytes user;
-    /** What keys begin with; at most 470 bytes. */
+    /** The key prefix that the limit applies to, up to 470 bytes long. */
     zetcd_bytes prefix;
-    /** Requests a second, at each gateway. */
+    /** The maximum number of requests per second, per gateway. */
     int64_t requests;
-    /** Open watchers, at each gateway. */
+    /** The maximum number of open watchers per gateway. */
     int64_t watches;
-    /** Leases that the user was granted and that still exist; not for a prefix. */
+    /**
+     * The maximum number of leases that the user can hold at one time. Not available for prefixes.
+     */
     int64_t leases;
-    /** Keys below the prefix, or in the ranges that the roles of the user may write. */
+    /**
+     * The maximum number of keys under the prefix, or in the ranges that the user's roles can
+     * write to.
+     */
     int64_t keys;
-    /** Bytes of these keys and their newest values. */
+    /**
+     * The maximum total size, in bytes, of the keys covered by this limit and their current
+     * values.
+     */
     int64_t stored_bytes;
-    /** Bytes that puts may write a second, at each gateway. */
+    /** The maximum number of bytes that puts can write per second, per gateway. */
     int64_t write_rate;
-    /** Keys that one request of the user may visit; not for a prefix. */
+    /**
+     * The maximum number of keys that a single request from the user can scan. Not available for
+     * prefixes.
+     */
     int64_t request_keys;
-    /** Bytes of keys and values in one response to the user; not for a prefix. */
+    /**
+     * The maximum total size, in bytes, of the keys and values in a single response to the user.
+     * Not available for prefixes.
+     */
     int64_t response_bytes;
-    /** Open connections of the user, at each gateway; not for a prefix. */
+    /**
+     * The maximum number of connections that the user can have open per gateway. Not available for
+     * prefixes.
+     */
     int64_t connections;
 };
 
-/** Sets the limit of a user or a prefix, in place of an earlier one. See 5.9. */
+/** Sets the limit for a user or prefix, replacing any existing limit. See section 5.9. */
 struct zetcd_limit_set_request {
-    /** One without numbers removes the limit. */
+    /** The new limit. If all of its numeric fields are 0, the existing limit is removed. */
     zetcd_limit limit;
 };
 
-/** Answers LimitSetRequest. */
+/** The response to a LimitSetRequest. */
 struct zetcd_limit_set_response {
-    /** Where the store stood. */
+    /** The response header. */
     zetcd_response_header header;
-    /** The limit until now; nil: there was none. */
+    /** The previous limit, or nil if there was none. */
     const zetcd_limit *before;
 };
 
-/** Asks for all limits. */
+/** Lists all limits. */
 struct zetcd_limit_list_request {
     /** Nothing: C wants a field. */
     bool unused;
 };
 
-/** Answers LimitListRequest. */
+/** The response to a LimitListRequest. */
 struct zetcd_limit_list_response {
-    /** Where the store stood. */
+    /** The response header. */
     zetcd_response_header header;
-    /** Users first, each kind sorted. */
+    /** The user limits followed by the prefix limits, with each group in sorted order. */
     const zetcd_limit_use *limits;
     size_t limits_count;
 };
 
-/** A limit, and how much of it is used. */
+/** A limit and the current usage against it. */
 struct zetcd_limit_use {
-    /** The limit. */
+    /** The configured limit. */
     zetcd_limit limit;
-    /** Leases of the user, if they have a limit. */
+    /** The number of leases that the user holds. Reported only if leases are limited. */
     int64_t leases;
-    /** Keys that count for the limit, if keys or bytes have a limit. */
+    /**
+     * The number of keys that count toward the limit. Reported only if keys or stored bytes are
+     * limited.
+     */
     int64_t keys;
-    /** Their bytes. */
+    /** The number of stored bytes that count toward the limit. */
     int64_t stored_bytes;
-    /** False: what was there before the limit is still being counted. */
+    /**
+     * Whether the usage counts are complete. False while data written before the limit was set is
+     * still being counted.
+     */
     bool is_counted;
 };
 
@@ -1680,138 +1873,153 @@ struct zetcd_limit_use {
         return number; \
     }
 
-/** Reads a key or the range [key, range_end). */
+/** Reads a single key or all keys in the range [key, range_end). */
 ZETCD_CALL(range, ZETCD_RANGE_REQUEST)
-/** Writes one key. */
+/** Writes a single key. */
 ZETCD_CALL(put, ZETCD_PUT_REQUEST)
-/** Writes one key with a lease of its own. See 5.8. */
+/** Writes a single key and attaches it to its own lease. See section 5.8. */
 ZETCD_CALL(put_ttl, ZETCD_PUT_TTL_REQUEST)
-/** Deletes a key or a range. */
+/** Deletes a single key or a range of keys. */
 ZETCD_CALL(delete_range, ZETCD_DELETE_RANGE_REQUEST)
-/** Compares, then executes one of two lists of operations atomically. */
+/**
+ * Atomically evaluates a list of conditions and executes one of two lists of operations, depending
+ * on the result.
+ */
 ZETCD_CALL(txn, ZETCD_TXN_REQUEST)
-/** Drops the history before revision. */
+/** Discards the key history before a given revision. */
 ZETCD_CALL(compaction, ZETCD_COMPACTION_REQUEST)
 /** Creates a lease. */
 ZETCD_CALL(lease_grant, ZETCD_LEASE_GRANT_REQUEST)
-/** Ends a lease and deletes its keys in one revision. */
+/** Revokes a lease and deletes all of its keys in a single revision. */
 ZETCD_CALL(lease_revoke, ZETCD_LEASE_REVOKE_REQUEST)
-/** Renews a lease; answered by the leader's lessor, never proposed. */
+/** Renews a lease. The leader's lessor handles this request without going through the log. */
 ZETCD_CALL(lease_keep_alive, ZETCD_LEASE_KEEP_ALIVE_REQUEST)
-/** Asks for the remaining TTL; answered by the leader's lessor, never proposed. */
+/**
+ * Returns a lease's remaining TTL. The leader's lessor handles this request without going through
+ * the log.
+ */
 ZETCD_CALL(lease_time_to_live, ZETCD_LEASE_TIME_TO_LIVE_REQUEST)
-/** Lists the leases of the serving member; linearizable in zetcd. */
+/** Lists the leases on the responding member. In zetcd, this read is linearizable. */
 ZETCD_CALL(lease_leases, ZETCD_LEASE_LEASES_REQUEST)
-/** Lists the members. */
+/** Lists the members of the cluster. */
 ZETCD_CALL(member_list, ZETCD_MEMBER_LIST_REQUEST)
-/** Asks the serving member for its own status; needs no leader. */
+/** Returns the status of the responding member. Does not require a leader. */
 ZETCD_CALL(status, ZETCD_STATUS_REQUEST)
-/** Asks for the hash of the key-value history up to a revision (0 = current). */
+/** Computes a hash of the key-value history up to a given revision. */
 ZETCD_CALL(hash_kv, ZETCD_HASH_KV_REQUEST)
-/** Transfers leadership; only the leader accepts it. */
+/** Transfers leadership to another member. This request must be sent to the leader. */
 ZETCD_CALL(move_leader, ZETCD_MOVE_LEADER_REQUEST)
-/** Lists the alarms that are on, or turns one on or off for the whole cluster. */
+/** Lists the active alarms, or activates or deactivates an alarm across the cluster. */
 ZETCD_CALL(alarm, ZETCD_ALARM_REQUEST)
-/** Adds a member; it has no name until it has started. */
+/** Adds a member to the cluster. The new member has no name until it starts. */
 ZETCD_CALL(member_add, ZETCD_MEMBER_ADD_REQUEST)
-/** Removes a member for good: its id never comes back. */
+/** Permanently removes a member from the cluster. Its id is never reused. */
 ZETCD_CALL(member_remove, ZETCD_MEMBER_REMOVE_REQUEST)
-/** Tells the cluster where a member is reached from now on. */
+/** Updates a member's peer URLs. */
 ZETCD_CALL(member_update, ZETCD_MEMBER_UPDATE_REQUEST)
-/** Makes a voter of a learner that has caught up with the leader. */
+/** Promotes a learner to a voting member. The learner must have caught up with the leader. */
 ZETCD_CALL(member_promote, ZETCD_MEMBER_PROMOTE_REQUEST)
-/** Prepares the way back to the previous release, or ends that. Since zetcd 0.4.0. */
+/**
+ * Prepares the cluster for a rollback to the previous release, or cancels the preparation. Added
+ * in zetcd 0.4.0.
+ */
 ZETCD_CALL(downgrade, ZETCD_DOWNGRADE_REQUEST)
 /**
- * Gives the free pages of the serving member's store back to its file system, while it serves. The
- * server sets no deadline; a client that gives up does not stop it.
+ * Releases the free pages in the responding member's store to the file system while the member
+ * continues to serve requests. The server does not impose a deadline, and defragmentation
+ * continues even if the client stops waiting.
  */
 ZETCD_CALL(defragment, ZETCD_DEFRAGMENT_REQUEST)
 /**
- * Reads a part of a snapshot of the serving member. The first request, with id 0, makes the
- * snapshot and is answered when it is whole; each further one names it and the bytes read so far.
- * All go to one session's member. The parts, put together, are a snapshot file of etcd: a bbolt
- * database, and the SHA-256 of it in the last 32 bytes. A snapshot that nobody reads on for 60 s
- * is dropped.
+ * Reads one part of a snapshot of the responding member's store. The first request uses id 0 to
+ * create the snapshot, and the server responds once the snapshot is complete. Each subsequent
+ * request specifies the snapshot id and the number of bytes read so far. All requests must be sent
+ * to the same member. When concatenated, the parts form an etcd snapshot file, which is a bbolt
+ * database followed by its 32-byte SHA-256 hash. The snapshot is discarded if it is not read for
+ * 60 s.
  */
 ZETCD_CALL(snapshot_read, ZETCD_SNAPSHOT_READ_REQUEST)
-/** Turns authentication on. There must be a user root with the role root. */
+/** Enables authentication. A root user with the root role must already exist. */
 ZETCD_CALL(auth_enable, ZETCD_AUTH_ENABLE_REQUEST)
-/** Turns authentication off. Every token becomes void. */
+/** Disables authentication and invalidates all tokens. */
 ZETCD_CALL(auth_disable, ZETCD_AUTH_DISABLE_REQUEST)
-/** Makes a user. */
+/** Creates a user. */
 ZETCD_CALL(user_add, ZETCD_USER_ADD_REQUEST)
 /** Deletes a user. */
 ZETCD_CALL(user_delete, ZETCD_USER_DELETE_REQUEST)
-/** Gives a user another password. The user's earlier tokens become void. */
+/** Changes a user's password and invalidates the user's existing tokens. */
 ZETCD_CALL(user_change_password, ZETCD_USER_CHANGE_PASSWORD_REQUEST)
-/** Gives a role to a user. */
+/** Grants a role to a user. */
 ZETCD_CALL(user_grant_role, ZETCD_USER_GRANT_ROLE_REQUEST)
-/** Takes a role from a user. */
+/** Revokes a role from a user. */
 ZETCD_CALL(user_revoke_role, ZETCD_USER_REVOKE_ROLE_REQUEST)
-/** Makes a role. */
+/** Creates a role. */
 ZETCD_CALL(role_add, ZETCD_ROLE_ADD_REQUEST)
-/** Deletes a role, and takes it from every user. */
+/** Deletes a role and revokes it from all users. */
 ZETCD_CALL(role_delete, ZETCD_ROLE_DELETE_REQUEST)
-/** Gives a permission to a role. It replaces one for the same range. */
+/** Grants a permission to a role, replacing any existing permission for the same range. */
 ZETCD_CALL(role_grant_permission, ZETCD_ROLE_GRANT_PERMISSION_REQUEST)
-/** Takes the permission for exactly this range from a role. */
+/** Revokes a permission from a role. The range must exactly match the one that was granted. */
 ZETCD_CALL(role_revoke_permission, ZETCD_ROLE_REVOKE_PERMISSION_REQUEST)
-/** Asks whether authentication is on. */
+/** Returns whether authentication is enabled. */
 ZETCD_CALL(auth_status, ZETCD_AUTH_STATUS_REQUEST)
-/** Logs the session in: from the answer on it is the user's. A later one changes the user. */
+/**
+ * Logs in as a user. Once the server responds, the session runs as that user. Send the request
+ * again to switch users.
+ */
 ZETCD_CALL(authenticate, ZETCD_AUTHENTICATE_REQUEST)
-/** Asks for the roles of a user. */
+/** Returns the roles granted to a user. */
 ZETCD_CALL(user_get, ZETCD_USER_GET_REQUEST)
-/** Asks for the names of all users. */
+/** Lists the names of all users. */
 ZETCD_CALL(user_list, ZETCD_USER_LIST_REQUEST)
-/** Asks for the permissions of a role. */
+/** Returns the permissions granted to a role. */
 ZETCD_CALL(role_get, ZETCD_ROLE_GET_REQUEST)
-/** Asks for the names of all roles. */
+/** Lists the names of all roles. */
 ZETCD_CALL(role_list, ZETCD_ROLE_LIST_REQUEST)
-/** Sets the limit of a user or a prefix, in place of an earlier one. See 5.9. */
+/** Sets the limit for a user or prefix, replacing any existing limit. See section 5.9. */
 ZETCD_CALL(limit_set, ZETCD_LIMIT_SET_REQUEST)
-/** Asks for all limits. */
+/** Lists all limits. */
 ZETCD_CALL(limit_list, ZETCD_LIMIT_LIST_REQUEST)
 /**
- * Asks who has used the cluster in the last minute; for administrators, needs no leader. Since
- * zetcd 0.4.0.
+ * Reports which clients have used the cluster in the last minute. Restricted to administrators.
+ * Does not require a leader. Added in zetcd 0.4.0.
  */
 ZETCD_CALL(top, ZETCD_TOP_REQUEST)
 /**
- * Asks for the serving member's verdict on the cluster; needs neither a leader nor a user. Since
- * zetcd 0.3.0.
+ * Returns the responding member's verdict on cluster health. Does not require a leader or
+ * authentication. Added in zetcd 0.3.0.
  */
 ZETCD_CALL(health, ZETCD_HEALTH_REQUEST)
 /**
- * Keeps the writes of a session, up to a request id, from being executed from now on. Since zetcd
- * 0.3.0.
+ * Prevents a session's outstanding writes, up to a given request id, from being executed later.
+ * Added in zetcd 0.3.0.
  */
 ZETCD_CALL(fence, ZETCD_FENCE_REQUEST)
 /**
- * Asks the serving member for its verdict, the members' processes and the last hour; needs no
- * leader. Since zetcd 0.3.0.
+ * Returns the responding member's health verdict, the status of each member's processes, and chart
+ * data for the last hour. Does not require a leader. Added in zetcd 0.3.0.
  */
 ZETCD_CALL(overview, ZETCD_OVERVIEW_REQUEST)
 /**
- * Asks for one level of the keys below a prefix, as far as the caller may read them. Since zetcd
- * 0.3.0.
+ * Lists the immediate children of a key prefix, omitting keys that the caller is not permitted to
+ * read. Added in zetcd 0.3.0.
  */
 ZETCD_CALL(children, ZETCD_CHILDREN_REQUEST)
-/** Asks for the changes of one key, the newest first. Since zetcd 0.3.0. */
+/** Lists the changes made to a key, newest first. Added in zetcd 0.3.0. */
 ZETCD_CALL(history, ZETCD_HISTORY_REQUEST)
 /**
- * Asks for leases in the order of their ids, with the first keys that the caller may read. Since
- * zetcd 0.3.0.
+ * Lists leases in id order, each with the first few attached keys that the caller is permitted to
+ * read. Added in zetcd 0.3.0.
  */
 ZETCD_CALL(lease_page, ZETCD_LEASE_PAGE_REQUEST)
 /**
- * Asks how many keys and bytes each child of a prefix has, as far as the caller may read them.
- * Since zetcd 0.4.0.
+ * Returns the key count and size of each child of a prefix, counting only keys that the caller is
+ * permitted to read. Added in zetcd 0.4.0.
  */
 ZETCD_CALL(sizes, ZETCD_SIZES_REQUEST)
 /**
- * Asks for the keys that contain a text, as far as the caller may read them. Since zetcd 0.4.0.
+ * Searches for keys that contain a substring, omitting keys that the caller is not permitted to
+ * read. Added in zetcd 0.4.0.
  */
 ZETCD_CALL(search, ZETCD_SEARCH_REQUEST)
 

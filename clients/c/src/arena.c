@@ -1,4 +1,7 @@
-/* Memory of a decoded message: one list of chunks, found from the message itself, freed as a whole. */
+/*
+ * Arena allocator for decoded messages. Each message owns a list of chunks that is reachable from the message pointer
+ * and is freed all at once.
+ */
 #include <stdalign.h>
 #include <stdlib.h>
 #include <string.h>

@@ -1,10 +1,10 @@
-/* Memory of a decoded message; codec.h has what others need of it. */
+/* Arena allocator for decoded messages. The functions that other modules use are declared in codec.h. */
 #ifndef ARENA_H
 #define ARENA_H
 
 #include "codec.h"
 
-/** Return a message of zeros with room for as many spare bytes behind it, or NULL. */
+/** Allocate a zeroed message followed by the given number of spare bytes. Return NULL on failure. */
 void *arena_begin(size_t size, size_t spare);
 
 #endif

@@ -1,4 +1,4 @@
-/* Requests: sent once a session has room for them, repeated where that does no harm, ended by their deadline. */
+/* Sends requests when the session has capacity, retries them when that is safe, and enforces their deadlines. */
 #include <stdlib.h>
 
 #include "client.h"
@@ -61,7 +61,7 @@ void id_clear(zetcd *client, named *each)
     each->id = 0;
 }
 
-/* --- the end of a call ---------------------------------------------------------------------------------- */
+/* --- call completion ------------------------------------------------------------------------------------ */
 
 void call_free(call *each)
 {
@@ -71,7 +71,7 @@ void call_free(call *each)
     free(each);
 }
 
-/** Take a call out of the session, so that it can be put elsewhere. */
+/** Detach a call from the session and from its current list, so that it can be added to another list. */
 static void withdraw(zetcd *client, call *each)
 {
     if (each->named.id != 0)
@@ -143,7 +143,7 @@ void calls_send(zetcd *client)
     }
 }
 
-/* --- answers -------------------------------------------------------------------------------------------- */
+/* --- responses ------------------------------------------------------------------------------------------ */
 
 void call_answered(zetcd *client, call *each, const uint8_t *body, size_t size, bool is_partial)
 {
@@ -175,7 +175,7 @@ void call_answered(zetcd *client, call *each, const uint8_t *body, size_t size, 
     calls_send(client);
 }
 
-/** Whether a refusal asks for a log-in; who cannot log in need not try again. */
+/** Return whether an error requires a new login. Retrying is pointless if the client cannot log in. */
 static bool is_login_wanted(const zetcd_error *error)
 {
     return error->number == ZETCD_ERROR_INVALID_AUTH_TOKEN || error->number == ZETCD_ERROR_AUTH_OLD_REVISION;
@@ -215,7 +215,7 @@ void call_refused(zetcd *client, call *each, const zetcd_error *refusal, int64_t
     error.may_have_happened = retry == RETRY_AMBIGUOUS && !each->is_repeatable;
     if (error.may_have_happened)
         fence_abandon(client, each);
-    /* Who moves the leader wants to hear that this member does not lead. */
+    /* Do not retry a MoveLeader request, because the caller needs to know if this member is not the leader. */
     bool is_question = each->type->request == &type_move_leader_request;
     if (error.is_retryable && !is_question)
         pause_call(client, each, &error);
@@ -246,7 +246,7 @@ void calls_take_back(zetcd *client, int64_t first_unread_id, const zetcd_error *
 {
     if (first_unread_id <= 0)
         return;
-    /* The list is in the order of the ids. */
+    /* The in-flight list is sorted by request id. */
     while (client->in_flight.last != NULL && client->in_flight.last->named.id >= (uint64_t)first_unread_id)
         await_next_session(client, client->in_flight.last, error);
 }
@@ -272,9 +272,9 @@ void calls_fail_all(zetcd *client, const zetcd_error *error)
         finish(client, client->paused.first, error);
 }
 
-/* --- time ----------------------------------------------------------------------------------------------- */
+/* --- timers --------------------------------------------------------------------------------------------- */
 
-/** End a call whose deadline has passed, and say what is known. */
+/** Fail a call whose deadline has passed, using the most specific error available. */
 static void expire(zetcd *client, call *each)
 {
     if (each->named.id != 0)
@@ -294,7 +294,10 @@ static void expire(zetcd *client, call *each)
     finish(client, each, &error);
 }
 
-/** End what is due in a list; returns whether nothing at all was answered since one of them was sent. */
+/**
+ * Expire the overdue calls in a list. Return true if the member appears unresponsive, meaning that no response of any
+ * kind has arrived since an expired call was sent.
+ */
 static bool expire_list(zetcd *client, const call_list *list)
 {
     bool is_mute = false;

@@ -1,11 +1,13 @@
 /*
- * Lets one attempt at a time use the key of a lock, and deletes the key afterwards: docs/protocol.md, 15.5.
+ * Ensures that only one lock attempt at a time uses a lock key, and deletes the key afterward. See docs/protocol.md,
+ * 15.5.
  *
- * Any request without an answer may be executed later. So a key is only deleted on the condition of its create
- * revision, and the next attempt begins when such a deletion has been answered.
+ * A request that got no response may still be executed later. Deletions are therefore always conditional on the
+ * key's create revision, and the next lock attempt starts only after the deletion has been acknowledged.
  *
- * A cleaner does that in the steps of the user's client. If the user stops stepping it, the thread of the lease
- * attaches a cleaner to its own client. Of two answers for one version of a claim, only the first one counts.
+ * Keys are deleted by a cleaner, which runs whenever zetcd_step is called on the application's client. If those
+ * calls stop, the lease thread attaches a cleaner to its own client. If two responses arrive for the same version of
+ * a claim, the second is ignored.
  */
 #include <stdlib.h>
 
@@ -13,25 +15,25 @@
 
 enum {
     RETRY_PAUSE = 500,
-    /* How often a key is checked that a late request may still create. */
+    /* Interval between checks for a key that a delayed request may still create. */
     CHECK_INTERVAL = 2000,
-    /* The thread of the lease takes over when the user's client has not been stepped for so long. */
+    /* The lease thread takes over cleanup if zetcd_step has not run on the application's client for this long. */
     TAKE_OVER_TIME = 2000
 };
 #define SEVERAL_CLIENTS UINT64_MAX
 
 struct claim {
     claim *next;
-    /** CHECKED: free for attempts, and cleaned again from time to time. */
+    /** In the CHECKED state, the key is available to new lock attempts, but cleanup is repeated periodically. */
     enum { ATTEMPT, HELD, CLEANING, CHECKED } state;
-    /** That created the key; 0 = it is not known. */
+    /** The key's create revision, or 0 if unknown. */
     int64_t revision;
-    /** Changes with state and revision; unique in the lease. */
+    /** Updated whenever state or revision changes. Versions are unique within the lease. */
     uint64_t version;
-    /** The version with which the last clean-up began. */
+    /** The claim's version at the start of the most recent cleanup. */
     uint64_t clean_up;
     int64_t due_at;
-    /** Number of the client whose request may still create the key; 0 = there is no such request. */
+    /** The id of the client whose delayed request may still create the key, or 0 if there is no such request. */
     uint64_t late_client;
     size_t size;
     char key[];
@@ -41,11 +43,11 @@ struct cleaner {
     cleaner *next;
     zetcd *client;
     zetcd_lease *lease;
-    /** Of the claim that its call is for; 0 = it has no call. */
+    /** Version of the claim that the pending call belongs to, or 0 if no call is pending. */
     uint64_t version;
 };
 
-/* --- claims; the static functions need the mutex ---------------------------------------------------------- */
+/* --- claims; static functions require the mutex to be held ------------------------------------------------ */
 
 static claim *find(const zetcd_lease *lease, zetcd_bytes key)
 {
@@ -63,7 +65,7 @@ static void change(zetcd_lease *lease, claim *self, int state, int64_t revision)
     self->due_at = state == CHECKED ? clock_ms() + CHECK_INTERVAL : 0;
 }
 
-/** Make the key free for the next attempt. */
+/** Make the key available to the next lock attempt. */
 static void vacate(zetcd_lease *lease, claim *self)
 {
     if (self->late_client != 0) {
@@ -167,7 +169,7 @@ bool claim_is_cleaned(const zetcd_lease *lease, zetcd_bytes key, uint64_t clean_
     return is_cleaned;
 }
 
-/** Return the claim that needs a request first, NULL if none does. */
+/** Return the claim whose cleanup request is due first, or NULL if no claim needs cleanup. */
 static claim *first_due(const zetcd_lease *lease)
 {
     claim *first = NULL;
@@ -206,7 +208,7 @@ void cleaner_attach(zetcd *client, zetcd_lease *lease)
     cleaner *self = client->cleaners;
     while (self != NULL && self->lease != lease)
         self = self->next;
-    /* Without memory, the thread of the lease does the work. */
+    /* If allocation fails, the lease thread performs the cleanup instead. */
     if (self == NULL && (self = calloc(1, sizeof(*self))) != NULL) {
         *self = (cleaner){.next = client->cleaners, .client = client, .lease = lease_retain(lease)};
         client->cleaners = self;
@@ -214,7 +216,7 @@ void cleaner_attach(zetcd *client, zetcd_lease *lease)
     client_hurry(client);
 }
 
-/** Take the answer to the get or to the deletion, with the mutex held. */
+/** Handle the response to a get or delete request. The caller must hold the mutex. */
 static void advance(const cleaner *self, claim *own, const void *response)
 {
     const zetcd_range_response *found = own->revision == 0 ? response : NULL;
@@ -223,7 +225,7 @@ static void advance(const cleaner *self, claim *own, const void *response)
     } else if (found != NULL && found->kvs_count > 0) {
         change(self->lease, own, CLEANING, found->kvs[0].create_revision);
     } else {
-        /* The request has waited for the fence of its client, so it is known by now whether there was one. */
+        /* This request was held until the client's pending fence completed, so has_unfenced_write is up to date. */
         if (own->late_client == self->client->number && !self->client->fence.has_unfenced_write)
             own->late_client = 0;
         vacate(self->lease, own);
@@ -246,7 +248,10 @@ static void answered(void *context, const zetcd_error *error, void *response)
             (unsigned long long)self->lease->id, error->text);
 }
 
-/** Ask for the revision of the key, or delete the key if that is known; with the mutex held. */
+/**
+ * Send a request to look up the key's create revision or, if the revision is known, to delete the key. The caller must
+ * hold the mutex.
+ */
 static void ask(cleaner *self, claim *own)
 {
     if (own->state == CHECKED)
@@ -265,7 +270,7 @@ static void ask(cleaner *self, claim *own)
         own->due_at = clock_ms() + RETRY_PAUSE;
 }
 
-/** Begin the request that is due; returns when to come again, FAR if the cleaner has no more work. */
+/** Start a cleanup request if one is due. Return the time of the next run, or FAR if the cleaner is finished. */
 static int64_t tend(cleaner *self)
 {
     zetcd_lease *lease = lease_enter(self->lease);
@@ -278,7 +283,9 @@ static int64_t tend(cleaner *self)
     if (self->version == 0 && own != NULL && due_at <= now)
         ask(self, own);
     lease_leave(lease);
-    /* Coming back soon also tells the thread of the lease that this client is being stepped. */
+    /*
+     * Schedule the next run soon, so that the lease thread can tell that the application is still calling zetcd_step.
+     */
     if (self->version != 0 || due_at <= now)
         return now + RETRY_PAUSE;
     return own == NULL ? FAR : earliest(due_at, now + RETRY_PAUSE);

@@ -1,4 +1,4 @@
-/* Clients, and the step in which everything happens. */
+/* Client creation and teardown, and zetcd_step, which drives all of a client's work. */
 #include <poll.h>
 #include <stdatomic.h>
 #include <stdio.h>
@@ -12,14 +12,14 @@ enum {
     CONNECT_TIMEOUT = 2000,
     CALLS_MAX = 20000,
     FRAME_BYTES_MAX = 256 << 20,
-    /* Frames and rounds of one step: an application gets its turn, too. */
+    /* Limit the frames and rounds handled in one step, so that the application is not starved. */
     STEP_FRAMES = 2000,
     STEP_ROUNDS = 8
 };
 
 /* --- opening and closing ---------------------------------------------------------------------------------- */
 
-/** Replace a text of the user's by a copy; NULL stays NULL. */
+/** Replace a caller-supplied string with a private copy. NULL is left unchanged. */
 static bool own(const char **text)
 {
     if (*text == NULL)
@@ -47,7 +47,7 @@ static bool own_options(zetcd *client, const zetcd_options *options)
     return is_owned && (client->token != NULL || to->token == NULL || *to->token == 0);
 }
 
-/** Split a text with commas into the members' URLs. */
+/** Split a comma-separated string into member URLs. */
 static int own_endpoints(zetcd *client, const char *endpoints, zetcd_error *error)
 {
     size_t count = 1;
@@ -135,16 +135,16 @@ void zetcd_set_timeout(zetcd *client, int64_t timeout_ms)
     client->timeout_ms = timeout_ms > 0 ? timeout_ms : client->options.timeout_ms;
 }
 
-/* --- the step --------------------------------------------------------------------------------------------- */
+/* --- event processing ------------------------------------------------------------------------------------- */
 
-/** Read frames of the current connection, and notice its end. */
+/** Read frames from the current connection and detect disconnects. */
 static void receive(zetcd *client)
 {
     loss cause = transport_loss(&client->transport, client->now);
     uint64_t connection = client->connection;
     zmq_msg_t frame;
     int count = 0, result = 0;
-    /* What arrived before the end is read first, and completely. */
+    /* Drain all received frames before handling a disconnect. */
     while (client->connection == connection && (cause.reason != NULL || count < STEP_FRAMES)) {
         zmq_msg_init(&frame);
         result = transport_receive(&client->transport, &frame);
@@ -163,10 +163,10 @@ static void receive(zetcd *client)
         session_broken(client, cause);
 }
 
-/** Call the callbacks that are due. They may do anything but wait. */
+/** Invoke the pending callbacks. A callback may do anything except block. */
 static void deliver(zetcd *client)
 {
-    /* What callbacks add ends up behind the last one, for the next round. */
+    /* Calls that finish during a callback are appended to the list and delivered in the next round. */
     for (size_t count = client->finished.count; count > 0 && !client->is_closing; count--) {
         call *each = client->finished.first;
         if (each == NULL)
@@ -186,7 +186,7 @@ static void deliver(zetcd *client)
     }
 }
 
-/** Whether another round would do something now. */
+/** Return whether there is more work that can be done without waiting. */
 static bool has_work(zetcd *client)
 {
     if (client->finished.count > 0 || client->timer_at <= client->now || transport_has_input(&client->transport))
@@ -214,7 +214,7 @@ void zetcd_step(zetcd *client)
         if (client->state == IDLE && (client->waiting.count > 0 || streams_are_wanted(client)))
             session_connect(client);
         session_timer(client);
-        /* In this order: no request is sent into a session that ended since the last step. */
+        /* Receive before sending, so that no request is sent on a session that has closed since the last step. */
         receive(client);
         calls_send(client);
         deliver(client);

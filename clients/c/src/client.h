@@ -1,5 +1,5 @@
 /*
- * The inside of a client: one thread, one session, and what waits for it.
+ * Client internals. A client is single-threaded, and manages one session and the work queued for that session.
  *
  *   transport   sockets, the file descriptor with its timer; with keys, loss and probe
  *   session     HELLO to the end of a connection, log-in, which member is next
@@ -9,9 +9,9 @@
  *   recipes     locks and elections; claims deletes their keys, and lease keeps them alive
  *   client      what users call, and the step that does everything that is due
  *
- * A call is in exactly one list: waiting (for a session, or for room in it), held (for a fence), in_flight, paused
- * (refused, will be sent again) or finished (its callback is due). A mutation that was sent goes back to waiting only
- * if a server said that nothing was done.
+ * Every call is in exactly one list: waiting (for a session or for capacity), held (until a fence completes),
+ * in_flight, paused (rejected and awaiting a retry) or finished (awaiting its callback). Once sent, a write returns
+ * to the waiting list only if the server reports that it had no effect.
  */
 #ifndef CLIENT_H
 #define CLIENT_H
@@ -30,7 +30,7 @@ enum {
 enum { ID_BUCKETS = 1024, FENCE_SECRET_BYTES_MAX = 64 };
 #define FAR INT64_MAX
 
-/** Add to a number that is not negative; what is too much becomes FAR. */
+/** Return the sum, saturating at FAR. The first operand must not be negative. */
 static inline int64_t add(int64_t number, int64_t more)
 {
     return more > FAR - number ? FAR : number + more;
@@ -43,19 +43,22 @@ static inline int64_t earliest(int64_t one, int64_t other)
 
 typedef enum session_state { IDLE, CONNECTING, LOGGING_IN, READY, PAUSED } session_state;
 
-/** What has an id in the session: a call in flight or an open stream. The first member of both. */
+/**
+ * Common header for the objects that have an id in the session: in-flight calls and open watch streams. It must be the
+ * first member of both structs.
+ */
 typedef struct named {
     struct named *next;
-    /** 0 = it has none now. */
+    /** 0 if no id is currently assigned. */
     uint64_t id;
     bool is_watch;
 } named;
 
-/** A message that arrived as one of several; it lies in the message's own memory. */
+/** List node for one message in a sequence. The node is allocated from that message's arena. */
 typedef struct part {
     struct part *next;
     void *message;
-    /** Of a watch response: the stream it came on, and the credit that it took. */
+    /** For a watch response, the stream that it arrived on and the credit that it consumed. */
     uint64_t stream_id;
     int64_t messages;
     int64_t bytes;
@@ -78,16 +81,16 @@ typedef struct call {
     const request_type *type;
     buffer body;
     int64_t deadline;
-    /** What `answers` of the client was when it was sent. */
+    /** Value of the client's `answers` counter when this call was sent. */
     uint64_t answers_before;
     int64_t retry_at;
     int attempts;
     bool is_repeatable;
     bool waits_for_fence;
-    /** The current session may have carried it to the server. */
+    /** True if the request may have reached the server in the current session. */
     bool is_sent;
     part_list parts;
-    /** Why the last attempt failed; in the end, the outcome. */
+    /** The error from the latest attempt, or the final result once the call has finished. */
     zetcd_error error;
     void *response;
     zetcd_done *done;
@@ -108,23 +111,23 @@ struct zetcd_watch {
     zetcd_watch_create_request *request;
     bool is_created;
     int64_t created_revision;
-    /** First revision of which not everything is in the queue or was taken from it. */
+    /** The first revision whose events have not all been queued or delivered to the application. */
     int64_t next_revision;
     int64_t sequence;
-    /** Times that it was refused for an old token since it was created. */
+    /** Number of times the watch has been rejected because of a stale token since it was created. */
     int refusals;
     part_list fragments;
     part_list unread;
     int64_t consumed_messages;
     int64_t consumed_bytes;
-    /** What the server may still send: it bounds what is unread. */
+    /** The server's remaining flow-control credit, which bounds the amount of unread data. */
     int64_t credit_messages;
     int64_t credit_bytes;
-    /** Ends the watch once everything before it was read. */
+    /** The error that terminates the watch. It is reported after all queued responses have been read. */
     zetcd_error error;
     zetcd_watch_ready *ready;
     void *context;
-    /** Events have come since the last round of progress requests. */
+    /** True if events have arrived since the last round of progress requests. */
     bool has_brought_events;
     bool is_woken;
     zetcd_watch *next_woken;
@@ -132,9 +135,9 @@ struct zetcd_watch {
 
 typedef struct endpoint {
     char *url;
-    /** It will never have us. */
+    /** True if this endpoint has rejected the client with a non-retryable error. */
     bool is_refused;
-    /** It asked not to be called before. */
+    /** The earliest time to reconnect to this endpoint, as requested by the member. */
     int64_t not_before;
     key_trial trial;
 } endpoint;
@@ -145,28 +148,28 @@ typedef struct fence_secret {
 } fence_secret;
 
 typedef struct fence {
-    /** Of the current session. */
+    /** The current session's fence secret. */
     fence_secret secret;
     fence_secret pending_secret;
-    /** The highest id of a write that must be fenced; 0 = no fence is pending. */
+    /** The highest request id among the writes to be fenced, or 0 if no fence is pending. */
     uint64_t pending_id;
-    /** The call that carries the fence, 0 = there is none; and the id that it covers. */
+    /** The pending fence call (0 if there is none), and the highest request id that it covers. */
     uint64_t call;
     uint64_t asked_id;
     bool is_available;
-    /** Whether the client has ever given up on a write that it could not fence. */
+    /** True if the client has ever abandoned a write without being able to fence it. */
     bool has_unfenced_write;
 } fence;
 
 typedef struct cleaner cleaner;
 
 struct zetcd {
-    /** Unique in the process, and not 0. */
+    /** A nonzero client id that is unique within the process. */
     uint64_t number;
     zetcd_options options;
     zetcd_log *log;
     void *log_context;
-    /** As the user gave them. */
+    /** The endpoint list exactly as it was passed to zetcd_open. */
     char *urls;
     char *endpoints_text;
     endpoint *endpoints;
@@ -177,11 +180,11 @@ struct zetcd {
     int64_t timeout_ms;
 
     session_state state;
-    /** Counts up by one for each connection. */
+    /** Incremented for each new connection. */
     uint64_t connection;
     size_t position;
     int failures;
-    /** Why the last connection failed or ended. */
+    /** The reason why the most recent connection failed or was closed. */
     zetcd_error last_error;
     enum zetcd_connect_failure connect_failure;
     /** Whether any member has ever accepted this client. */
@@ -190,16 +193,19 @@ struct zetcd {
     char *token;
     uint64_t login_id;
     int64_t request_bytes_max;
-    /** Whether the member has the feature "need-leader". */
+    /** Whether the member supports the "need-leader" feature. */
     bool knows_need_leader;
-    /** 0 for a learner, which gets no further request and is left once it has answered every write. */
+    /**
+     * Set to 0 if the member is a learner. The client then stops sending requests, and disconnects once all outstanding
+     * writes have received a response.
+     */
     size_t in_flight_max;
     int64_t ping_interval;
     int64_t dead_after;
     int64_t ready_at;
     int64_t received_at;
     int64_t turn_at;
-    /** Answers that any call has had: a member that gives none serves nobody. */
+    /** Total number of responses received, used to detect a member that has stopped serving requests. */
     uint64_t answers;
     int unavailable_count;
 
@@ -213,15 +219,15 @@ struct zetcd {
     call_list finished;
     zetcd_watch *watches;
     size_t watches_count;
-    /** Those that have news nobody was told of. */
+    /** Watches that have updates and whose ready callback has not been invoked yet. */
     zetcd_watch *woken;
     cleaner *cleaners;
 
-    /** When the state's own timer is due; lower bounds of every deadline and every pause. */
+    /** Expiry time of the session state timer, and lower bounds on the next call deadline and the next retry time. */
     int64_t timer_at;
     int64_t deadline_at;
     int64_t retry_at;
-    /** When idle watches ask for progress next. */
+    /** The time at which to send the next progress requests for idle watches. */
     int64_t progress_at;
     bool is_stepping;
     bool is_closing;
@@ -235,7 +241,7 @@ void set_unknown(zetcd_error *error, const char *detail);
 int fail_argument(zetcd_error *error, const char *detail);
 int fail_memory(zetcd_error *error);
 int fail_busy(zetcd_error *error, const char *detail);
-/** Take over what a server said; returns the retry class, an unknown one as ambiguous. */
+/** Convert a server error to a zetcd_error and return its retry class. Unknown classes are treated as ambiguous. */
 int64_t read_error(const zetcd_error_body *body, zetcd_error *error);
 
 /* log.c */
@@ -245,23 +251,31 @@ __attribute__((format(printf, 3, 4))) void log_event(
 /* session.c */
 void session_connect(zetcd *client);
 void session_frame(zetcd *client, const uint8_t *frame, size_t size);
-/** Give the connection up, and go on with the next endpoint (or the same one) if anything is wanted. */
+/**
+ * Close the connection. If there is pending work, reconnect to the next endpoint, or to the same one if moves is false.
+ */
 void session_end(zetcd *client, const zetcd_error *error, int64_t pause, bool moves);
 void session_lost(zetcd *client, const char *reason);
-/** End the session for a reason of the transport. */
+/** Close the session after a transport failure. */
 void session_broken(zetcd *client, loss cause);
-/** Leave a member that lives and does not serve, unless that would leave outcomes unknown. */
+/**
+ * Fail over from a member that is reachable but not serving requests, unless doing so would leave a write with an
+ * unknown outcome.
+ */
 void session_move_on(zetcd *client, const zetcd_error *error);
 void session_timer(zetcd *client);
-/** Notice that the process itself has slept. */
+/** Detect whether this process has been inactive long enough for the session to time out. */
 void session_wake(zetcd *client);
-/** Whether somebody who has just logged in would not have been refused so. */
+/** Return whether logging in again would resolve this error. */
 bool login_mends(const zetcd *client, const zetcd_error *error, int attempts);
-/** Keep a log-in that the program has made itself, for later sessions and leases; false without memory. */
+/**
+ * Save the credentials from an explicit login by the application, for use by later sessions and leases. Return false if
+ * allocation fails.
+ */
 bool login_adopt(zetcd *client, const buffer *request, const zetcd_authenticate_response *response);
-/** Log in because this request was refused, unless that was done since it was sent. */
+/** Log in again after a request was rejected, unless the client has already done so since sending that request. */
 void login_after(zetcd *client, uint64_t id);
-/** Return a pause that doubles with each attempt, half of it random. */
+/** Return an exponential backoff delay that doubles with each attempt. Half of the delay is random jitter. */
 int64_t random_pause(zetcd *client, int64_t first, int64_t longest, int attempts);
 bool send_message(zetcd *client, int frame, uint64_t id, const message_type *type, const void *message);
 
@@ -271,10 +285,16 @@ void list_prepend(call_list *list, call *each);
 void list_remove(call *each);
 void calls_send(zetcd *client);
 bool calls_have_unanswered_write(const zetcd *client);
-/** Continue at the next member. `refused` is NULL for a watch or a log-in, which begins again with the session. */
+/**
+ * Fail over from a learner to the next member. `refused` is NULL if the rejected request was a watch or a login,
+ * because those are restarted with each session.
+ */
 void calls_leave_learner(zetcd *client, call *refused, const zetcd_error *error);
 void calls_timers(zetcd *client);
-/** Let the requests that the member has not read wait for the next session; 0 = it has not said which. */
+/**
+ * Requeue the requests that the member did not read, to be sent in the next session. first_unread_id is 0 if the member
+ * did not report it.
+ */
 void calls_take_back(zetcd *client, int64_t first_unread_id, const zetcd_error *error);
 void calls_session_ended(zetcd *client, const zetcd_error *error);
 void calls_fail_all(zetcd *client, const zetcd_error *error);
@@ -286,31 +306,37 @@ void id_clear(zetcd *client, named *each);
 named *id_find(const zetcd *client, uint64_t id);
 
 /* requests.c */
-/** As zetcd_submit, also if the client has calls_max calls. */
+/** Like zetcd_submit, but ignores the calls_max limit. */
 uint64_t call_begin(zetcd *client, int tag, const void *request, int64_t timeout_ms, zetcd_done *done, void *context,
     zetcd_error *error);
 
 /* fence.c */
-/** Whether a request could show, or be overwritten by, a write that is not fenced yet. */
+/**
+ * Return whether a request must wait for a pending fence, because an unfenced write could affect what the request reads
+ * or overwrite what it writes.
+ */
 bool fence_holds_back(int tag, const void *request);
 void fence_welcomed(zetcd *client, zetcd_bytes secret, bool is_offered);
-/** Note that a call of the current session ends without a certain answer. */
+/** Record that a call in the current session has finished with an unknown outcome. */
 void fence_abandon(zetcd *client, const call *each);
-/** Whether a fence is pending, and no call carries it. */
+/** Return whether a fence is needed but no fence call is in progress. */
 bool fence_is_due(const zetcd *client);
 void fence_tend(zetcd *client);
-/** End the call of the fence without a verdict: another one follows. */
+/** Cancel the current fence call. The fence remains pending, so a new call will be made. */
 void fence_withdraw(zetcd *client);
 
 /* claims.c */
-/** Begin the requests that the clean-up of locks needs; returns when to do so again. */
+/** Start any lock cleanup requests that are due. Return the time at which to call this function again. */
 int64_t cleaners_tend(zetcd *client);
 void cleaners_free(zetcd *client);
 
 /* streams.c */
-/** Ask how far idle watches have come. Otherwise a compaction would end them at the next reconnect. */
+/**
+ * Request progress notifications for idle watches. Without these, a compaction would cause an idle watch to fail on the
+ * next reconnect.
+ */
 void streams_timer(zetcd *client);
-/** Whether any watch goes on. */
+/** Return whether any watch is still active. */
 bool streams_are_wanted(const zetcd *client);
 void streams_open(zetcd *client);
 void streams_session_ended(zetcd *client);
@@ -322,15 +348,17 @@ void stream_refused(zetcd *client, zetcd_watch *watch, const zetcd_error *error)
 bool part_add(part_list *list, void *message, uint64_t stream_id, int64_t messages, int64_t bytes);
 part *part_take(part_list *list);
 void parts_free(part_list *list);
-/** Put the array of each part before that of the last message, which then owns them all. */
+/**
+ * Prepend the array items from all parts to the last message's array. The last message takes ownership of the parts.
+ */
 bool parts_join(part_list *list, void *last, const message_type *type, const char *field);
 
 /* client.c */
-/** Whether a blocking call may begin now. */
+/** Return whether a blocking call is currently allowed. */
 bool client_can_wait(zetcd *client, zetcd_error *error);
-/** Let the client work until something has happened or this moment has come. */
+/** Wait for activity or until the given time, then run one step of the client. */
 void client_wait(zetcd *client, int64_t until);
-/** Have zetcd_step called soon. */
+/** Wake the event loop so that it calls zetcd_step soon. */
 void client_hurry(zetcd *client);
 
 #endif

@@ -1,4 +1,4 @@
-/* MessagePack ↔ C structures, by the tables of messages.c. Nothing here trusts a length. */
+/* Converts between MessagePack and C structs using the tables in messages.c. All lengths are validated before use. */
 #ifndef CODEC_H
 #define CODEC_H
 
@@ -24,7 +24,7 @@ typedef struct message_field {
     size_t offset;
     size_t count_offset;
     const message_type *type;
-    /** Of KIND_ANY: the tags that may stand here, and then 0. */
+    /** For KIND_ANY, a zero-terminated list of the allowed tags. */
     const int *tags;
 } message_field;
 
@@ -47,38 +47,44 @@ extern const request_type request_types[];
 
 enum codec_result { CODEC_OK, CODEC_MALFORMED, CODEC_NO_MEMORY };
 
-/** Bytes that grow; begin with {0}, and free data. */
+/** A growable byte buffer. Initialize it with {0} and free data when done. */
 typedef struct buffer {
     uint8_t *data;
     size_t size;
     size_t capacity;
 } buffer;
 
-/** Add the body of a message behind what is in the buffer. Malformed: text that is not UTF-8, or too deep. */
+/**
+ * Append an encoded message body to the buffer. Return CODEC_MALFORMED if a string is not valid UTF-8 or the message is
+ * nested too deeply.
+ */
 enum codec_result encode_message(buffer *out, const message_type *type, const void *message);
 
-/** Read a body; the message is to be freed by zetcd_free. A tagged type refuses another tag. */
+/**
+ * Decode a message body, rejecting it if the type is tagged and the tag does not match. The caller must free the
+ * message with zetcd_free.
+ */
 enum codec_result decode_message(const message_type *type, const uint8_t *body, size_t size, void **message);
 
-/** Return the type with this tag, NULL if there is none. */
+/** Return the message type with this tag, or NULL if there is none. */
 const message_type *type_of_tag(int64_t tag);
 
-/** Return how the library treats a request with this tag, NULL if it is none. */
+/** Return the request descriptor for this tag, or NULL if the tag does not identify a request. */
 const request_type *request_of_tag(int64_t tag);
 
-/** Return memory that lives as long as the message, or NULL. */
+/** Allocate memory that is freed together with the message. Return NULL on failure. */
 void *message_allocate(void *message, size_t size);
 
-/** Let everything of another message live as long as this one. */
+/** Transfer ownership of another message's memory to this message, so that both are freed together. */
 void message_adopt(void *message, void *other);
 
-/** Return the bytes that one value of a field takes in C. */
+/** Return the in-memory size of a single value of this field, in bytes. */
 size_t size_of_value(const message_field *field);
 
-/** Whether these bytes are UTF-8. */
+/** Return whether the data is valid UTF-8. */
 bool is_utf8(const uint8_t *data, size_t size);
 
-/** Whether a frame begins with a header of this protocol. */
+/** Return whether a frame starts with a valid native protocol header. */
 bool has_header(const uint8_t *frame, size_t size);
 
 #endif

@@ -1,24 +1,24 @@
-/* MessagePack → C structures. Bytes are copied, and a zero byte is put behind each of them. */
+/* Decodes MessagePack into C structs. Byte strings are copied and NUL-terminated. */
 #include <string.h>
 
 #include "arena.h"
 #include "messages.h"
 
-/* Messages within messages. A member sends at most 66 levels. */
+/* Maximum message nesting depth. A member sends at most 66 levels. */
 enum { DEPTH_MAX = 100 };
 
 typedef struct reader {
     const uint8_t *next;
     const uint8_t *end;
-    /** Message that owns everything that is read. */
+    /** The top-level message, which owns all memory allocated during decoding. */
     void *root;
 } reader;
 
-/** A value's beginning: what it is, and its number, length or count. */
+/** The header of a MessagePack value: its type, and its numeric value, length or element count. */
 typedef struct token {
     enum { TOKEN_NIL, TOKEN_BOOL, TOKEN_UINT, TOKEN_NEGATIVE, TOKEN_STR, TOKEN_BIN, TOKEN_ARRAY, TOKEN_OTHER } kind;
     uint64_t number;
-    /** Of an extension or a float: bytes that follow. Of a map: values that follow. */
+    /** For an extension or float, the number of bytes that follow. For a map, the number of entries. */
     uint64_t rest;
     bool is_map;
 } token;
@@ -38,7 +38,7 @@ static bool read_number(reader *in, int bytes, uint64_t *number)
     return true;
 }
 
-/** Read a number that follows its type, as text of this kind says. */
+/** Set the token's kind, and read the fixed-width number that follows the type byte. */
 static bool read_sized(reader *in, token *found, int kind, int bytes)
 {
     found->kind = kind;
@@ -57,7 +57,7 @@ static bool read_signed(reader *in, token *found, int bytes)
     return true;
 }
 
-/** Read the beginning of what this version has no use for: floats, extensions, maps. */
+/** Read the header of a float, extension or map. This version of the library does not use these types. */
 static bool read_other(reader *in, token *found, uint8_t type)
 {
     found->kind = TOKEN_OTHER;
@@ -109,7 +109,7 @@ static bool read_token(reader *in, token *found)
     return true;
 }
 
-/** Skip a value that this version does not know. */
+/** Skip a value that this version of the library does not recognize. */
 static enum codec_result skip(reader *in, int depth)
 {
     token found;
@@ -148,7 +148,7 @@ static enum codec_result take_bytes(reader *in, const token *found, zetcd_bytes 
 static enum codec_result take_message(
     reader *in, const message_type *type, const token *head, void *message, int depth);
 
-/** Read one of several messages: its tag says which. */
+/** Decode a message whose type is determined by its tag. */
 static enum codec_result take_any(reader *in, const int *tags, const token *head, zetcd_any *any, int depth)
 {
     const uint8_t *begin = in->next;
@@ -205,7 +205,10 @@ static enum codec_result take_value(reader *in, const message_field *field, cons
     return CODEC_MALFORMED;
 }
 
-/** Return the fewest bytes that a value can take: what a count claims must be there before memory is spent on it. */
+/**
+ * Return the minimum encoded size of a value. This is used to check an array's element count against the remaining
+ * input before allocating memory.
+ */
 static size_t least_bytes(const message_field *field)
 {
     if (field->kind != KIND_MESSAGE)
@@ -247,7 +250,7 @@ static enum codec_result take_items(reader *in, const message_field *field, cons
     return CODEC_OK;
 }
 
-/** Give a field that was left out its default; what is 0 is there already. */
+/** Set an omitted field to its default. The message is already zeroed, so only nonzero defaults are written. */
 static enum codec_result leave_out(const message_field *field, char *message)
 {
     if (field->need == OPTIONAL_TRUE)

@@ -1,4 +1,4 @@
-/* C structures → MessagePack: every field, each number and length in its shortest form. */
+/* Encodes C structs as MessagePack. All fields are written, and numbers and lengths use the shortest encoding. */
 #include <stdlib.h>
 #include <string.h>
 
@@ -25,7 +25,7 @@ static enum codec_result append(buffer *out, const void *data, size_t size)
     return CODEC_OK;
 }
 
-/** Write a type's byte and a number of so many bytes behind it. */
+/** Write a type byte followed by a number of the given width. */
 static enum codec_result put_number(buffer *out, uint8_t type, uint64_t value, int bytes)
 {
     uint8_t text[9] = {type};
@@ -118,7 +118,7 @@ static enum codec_result put_value(buffer *out, const message_field *field, cons
     return CODEC_MALFORMED;
 }
 
-/** Return the bytes that one value of a field takes in C. */
+/** Return the in-memory size of a single value of this field, in bytes. */
 size_t size_of_value(const message_field *field)
 {
     switch (field->kind) {

@@ -1,4 +1,4 @@
-/* Errors: how they are made, and what may be done after each. */
+/* Constructs errors and determines whether they can be retried. */
 #include <stdio.h>
 
 #include "client.h"
@@ -56,7 +56,7 @@ void set_unknown(zetcd_error *error, const char *detail)
 
 int64_t read_error(const zetcd_error_body *body, zetcd_error *error)
 {
-    /* A number of 0 or none of an int would not look like an error. */
+    /* An error number that is 0 or does not fit in an int could be mistaken for success. */
     bool is_known = body->number > 0 && body->number <= INT32_MAX;
     int code = body->code > 0 && body->code <= 16 ? (int)body->code : CODE_UNKNOWN;
     set_error(

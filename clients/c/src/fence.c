@@ -1,12 +1,13 @@
 /*
- * Fences the writes whose outcome is unknown, so that none of them happens later: docs/protocol.md, 15.6.
- * While a fence is pending, writes and linearizable reads wait. So all writes that it covers were sent in one session.
+ * Fences writes with an unknown outcome so that they cannot be applied later (see docs/protocol.md, 15.6). Writes
+ * and linearizable reads are held while a fence is pending, so the writes that a fence covers all come from the same
+ * session.
  */
 #include <inttypes.h>
 
 #include "client.h"
 
-/* With less time, no answer might ever come in time. */
+/* With a shorter timeout, every fence request might time out before its response arrives. */
 enum { TIMEOUT_MIN = 1000 };
 
 bool zetcd_has_fence(const zetcd *client)

@@ -1,14 +1,17 @@
-/* Reads key files, and chooses the keys of each connection. */
+/* Reads key files and selects the keys to use for each connection. */
 #include "keys.h"
 
 #include <stdio.h>
 #include <string.h>
 #include <zmq.h>
 
-/* Handshakes that a member must end in a row before its key is blamed. One that stops ends a single one. */
+/*
+ * Number of consecutive handshakes that a member must abort before the client assumes a key mismatch. A member that is
+ * shutting down aborts only one.
+ */
 enum { FAILURES_MIN = 3 };
 
-/** Read the keys of a file's lines that begin with this word; returns how many there are. */
+/** Read a key from each line of the file that starts with the given word. Return the number of keys read. */
 static size_t read_keys(const char *path, const char *word, char keys[][KEY_TEXT_BYTES], size_t max)
 {
     FILE *file = fopen(path, "re");

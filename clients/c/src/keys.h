@@ -1,4 +1,7 @@
-/* The keys of encrypted connections, from files with lines "curve-public KEY NAME" or "curve-secret KEY NAME". */
+/*
+ * Keys for encrypted connections. Key files contain lines of the form "curve-public KEY NAME" or "curve-secret KEY
+ * NAME".
+ */
 #ifndef KEYS_H
 #define KEYS_H
 
@@ -8,27 +11,30 @@ enum { KEY_TEXT_BYTES = 41, SERVER_KEYS_MAX = 64 };
 
 typedef struct keyring {
     char servers[SERVER_KEYS_MAX][KEY_TEXT_BYTES];
-    /** 0 = nothing is encrypted. */
+    /** 0 if encryption is disabled. */
     size_t servers_count;
-    /** Empty = a new key for each connection. */
+    /** If empty, a new key is generated for each connection. */
     char secret[KEY_TEXT_BYTES];
 } keyring;
 
-/** What is known of one member's key. */
+/** Tracks the attempts to find the right public key for one member. */
 typedef struct key_trial {
-    /** Selects the key that is shown next. */
+    /** Selects the key to try next. */
     size_t position;
-    /** Handshakes in a row that the member has ended without a reason. */
+    /** Number of consecutive handshakes that the member has aborted without giving a reason. */
     size_t failures;
 } key_trial;
 
-/** Read the files. If one cannot be used, the keys stay as they are, and what is wrong is returned; otherwise NULL. */
+/**
+ * Load the key files. Return NULL on success. If a file is unreadable or invalid, leave the keys unchanged and return
+ * an error message.
+ */
 const char *keys_load(keyring *keys, const zetcd_options *options);
 
-/** Give a socket the keys for a member; returns false if libzmq cannot encrypt. */
+/** Configure a socket with the keys for a member. Return false if libzmq does not support encryption. */
 bool keys_set(const keyring *keys, const key_trial *trial, void *socket);
 
-/** Note that a member has ended a handshake; returns whether it has refused every key by now. */
+/** Record that a member aborted a handshake. Return whether the member has now rejected every key. */
 bool keys_rejected(const keyring *keys, key_trial *trial);
 
 #endif

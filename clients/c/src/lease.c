@@ -1,4 +1,7 @@
-/* A lease with a thread that renews it: a program may do nothing else for as long as it likes, and keeps it. */
+/*
+ * Leases that are renewed by a background thread, so that they stay alive even while the application is not calling the
+ * library.
+ */
 #include <signal.h>
 #include <stdlib.h>
 #include <time.h>
@@ -8,7 +11,7 @@
 enum {
     RENEW_SHARE = 3,
     RETRY_PAUSE = 500,
-    /* How long the thread works on clean-ups before it checks whether the lease is being ended. */
+    /* How long the lease thread spends on cleanup before checking whether the lease is being closed. */
     CLEANING_TURN = 100
 };
 
@@ -57,13 +60,13 @@ void lease_release(zetcd_lease *lease)
     free(lease);
 }
 
-/** Return a TTL in milliseconds; a sane one has ten digits at most. */
+/** Convert a TTL to milliseconds, clamping out-of-range values. A valid TTL has at most ten digits. */
 static int64_t to_ms(int64_t ttl)
 {
     return ttl < 1 ? 1000 : ttl < FAR / 1000 ? ttl * 1000 : FAR;
 }
 
-/** Sleep until a renewal or a clean-up is due; returns false if the lease is over. */
+/** Sleep until a renewal or cleanup is due. Return false if the lease has been lost or is being closed. */
 static bool sleep_until_due(zetcd_lease *lease, int64_t renew_at)
 {
     lease_enter(lease);
@@ -79,7 +82,7 @@ static bool sleep_until_due(zetcd_lease *lease, int64_t renew_at)
     }
 }
 
-/** Renew once; returns how long to wait before the next time. */
+/** Renew the lease once and return the delay until the next renewal. */
 static int64_t renew(zetcd_lease *lease)
 {
     zetcd_lease_keep_alive_response *renewed = NULL;
@@ -126,7 +129,7 @@ static bool start(zetcd_lease *lease)
     pthread_cond_init(&lease->news, &clock);
     pthread_condattr_destroy(&clock);
     pthread_mutex_init(&lease->mutex, NULL);
-    /* Signals are for the program's own threads. */
+    /* Block all signals in the new thread, so that they are delivered to the application's threads. */
     sigset_t all, before;
     sigfillset(&all);
     pthread_sigmask(SIG_SETMASK, &all, &before);
@@ -163,7 +166,7 @@ zetcd_lease *zetcd_lease_keep(zetcd *client, int64_t ttl_seconds, zetcd_error *e
     int64_t id = granted->id;
     zetcd_free(granted);
     if (lease != NULL && lease->client != NULL) {
-        /* Never waits longer for an answer than until the next renewal is due. */
+        /* Cap the timeout so that waiting for a response never takes longer than the renewal interval. */
         zetcd_set_timeout(lease->client, earliest(client->options.timeout_ms, lease->ttl_ms / RENEW_SHARE));
         zetcd_set_log(lease->client, client->log, client->log_context);
         if (start(lease))

@@ -1,4 +1,7 @@
-/* The inside of a lease, and the keys that its locks use. Any thread may use it, so it has a mutex. */
+/*
+ * Lease internals, including the lock keys attached to a lease. A lease can be used from any thread, so it is protected
+ * by a mutex.
+ */
 #ifndef LEASE_H
 #define LEASE_H
 
@@ -11,61 +14,72 @@ typedef struct claim claim;
 struct zetcd_lease {
     int64_t id;
     int64_t ttl_ms;
-    /** The thread's own. */
+    /** The lease thread's private client. */
     zetcd *client;
     pthread_t thread;
-    /** Guards what follows. */
+    /** Protects the fields below. */
     pthread_mutex_t mutex;
-    /** Wakes the thread. */
+    /** Signaled to wake the lease thread. */
     pthread_cond_t news;
-    /** Its owner, the calls that wait with it, and its cleaners. The last one frees it. */
+    /** Reference count, covering the owner, waiting calls and cleaners. The lease is freed when this drops to zero. */
     size_t users;
     bool is_ending;
-    /** The cluster has said that it has ended, so its keys are deleted. */
+    /**
+     * True if the cluster has confirmed that the lease no longer exists, which means that its keys have been deleted.
+     */
     bool is_gone;
-    /** It is never raised once it has passed. */
+    /** The lease's expiry time. Once this time has passed, it is never extended. */
     int64_t expires_at;
     claim *claims;
     uint64_t last_version;
-    /** When a client of the user has last worked on the clean-ups. */
+    /** The last time that one of the application's clients performed cleanup work. */
     int64_t tended_at;
 };
 
 /* lease.c */
-/** Lock the mutex. Users hold their lease as const, because nothing that they set changes. */
+/**
+ * Lock the mutex and return a mutable pointer. The public API takes a const lease because only internal state is
+ * modified.
+ */
 zetcd_lease *lease_enter(const zetcd_lease *lease);
 void lease_leave(zetcd_lease *lease);
-/** As zetcd_lease_is_lost, with the mutex held. */
+/** Like zetcd_lease_is_lost, but the caller must hold the mutex. */
 bool lease_is_over(const zetcd_lease *lease);
 bool lease_is_gone(const zetcd_lease *lease);
-/** Keep the memory of a lease until lease_release, even if it is ended meanwhile. */
+/** Take a reference that keeps the lease allocated until lease_release, even if it is closed in the meantime. */
 zetcd_lease *lease_retain(const zetcd_lease *lease);
 void lease_release(zetcd_lease *lease);
 
 /* claims.c */
 typedef enum claim_result { CLAIM_TAKEN, CLAIM_IS_USED, CLAIM_IS_CLEANED, CLAIM_NO_MEMORY } claim_result;
 
-/** What an attempt knows of its key when it ends. */
+/** The known state of the lock key at the end of a lock attempt. */
 typedef struct key_state {
-    /** That created the key; 0 = it is not known. */
+    /** The key's create revision, or 0 if unknown. */
     int64_t revision;
-    /** A request that creates the key has had no answer, so it may be executed later. */
+    /** True if a request to create the key got no response and may therefore still be executed. */
     bool may_come_late;
 } key_state;
 
-/** Take a key for an attempt, if no other attempt and no clean-up has it. */
+/** Claim a key for a lock attempt, unless another attempt or a cleanup is using the key. */
 claim_result claim_take(zetcd *client, zetcd_lease *lease, zetcd_bytes key);
-/** Note that the attempt owns the name. */
+/** Record that the attempt has acquired the lock. */
 void claim_hold(const zetcd *client, zetcd_lease *lease, zetcd_bytes key, key_state state);
 bool claim_is_held(const zetcd_lease *lease, zetcd_bytes key, int64_t revision);
-/** End an attempt that does not own the name; returns the number of its clean-up, 0 if it needs none. */
+/** Abandon an attempt that did not acquire the lock. Return the cleanup id, or 0 if no cleanup is needed. */
 uint64_t claim_give_up(zetcd *client, zetcd_lease *lease, zetcd_bytes key, key_state state);
-/** Begin the release of a name, or find it; returns the number of its clean-up, 0 if this token has none. */
+/**
+ * Start releasing a lock, or join a release in progress. Return the cleanup id, or 0 if there is no cleanup for this
+ * fencing token.
+ */
 uint64_t claim_release(zetcd *client, zetcd_lease *lease, zetcd_bytes key, int64_t revision);
 bool claim_is_cleaned(const zetcd_lease *lease, zetcd_bytes key, uint64_t clean_up);
-/** With the mutex held: when the thread of the lease has to work on the clean-ups; FAR = there are none. */
+/**
+ * Return the time at which the lease thread must take over cleanup, or FAR if there is nothing to clean up. The caller
+ * must hold the mutex.
+ */
 int64_t claims_take_over_at(const zetcd_lease *lease);
-/** Let a client work on the clean-ups of a lease whenever it is stepped. */
+/** Attach a cleaner to a client, so that each zetcd_step call makes progress on the lease's cleanups. */
 void cleaner_attach(zetcd *client, zetcd_lease *lease);
 void claims_free(zetcd_lease *lease);
 

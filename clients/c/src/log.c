@@ -1,4 +1,4 @@
-/* Passes the events of a client to the user's function. */
+/* Passes a client's log messages to the application's log callback. */
 #include <stdarg.h>
 #include <stdio.h>
 
@@ -21,7 +21,7 @@ void log_event(const zetcd *client, enum zetcd_log_level level, const char *form
     va_end(arguments);
     if (size < 0)
         return;
-    /* Keys, and the texts of members, must not begin a line of their own. */
+    /* Replace control characters so that keys and server messages cannot inject extra log lines. */
     for (char *each = line; *each != 0; each++)
         if ((unsigned char)*each < ' ' || *each == 0x7f)
             *each = '?';

@@ -1,7 +1,7 @@
-/* Tells why a connection has ended: from ZeroMQ's monitor and, if the handshake fails, from a probe. */
+/* Determines why a connection was closed, using ZeroMQ's socket monitor and, if the handshake failed, a probe. */
 #include "client.h"
 
-/* How long a probe may take. */
+/* Probe timeout, in milliseconds. */
 enum { PROBE_TIME = 1000 };
 
 static const loss NO_LOSS = {NULL, ZETCD_CONNECT_FAILURE_NONE};
@@ -21,7 +21,7 @@ static loss keys_refused(const char *reason)
     return (loss){reason, ZETCD_CONNECT_FAILURE_KEYS_REFUSED};
 }
 
-/** Return the next event of the monitor, 0 if there is none. */
+/** Return the next socket monitor event, or 0 if there is none. */
 static int next_event(const transport *link)
 {
     uint16_t event = 0;

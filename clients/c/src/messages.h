@@ -56,105 +56,136 @@ typedef struct zetcd_watch_close_request zetcd_watch_close_request;
 
 /** Opens a session. */
 struct zetcd_client_hello {
-    /** Minor versions the client speaks, ascending. */
+    /** The minor protocol versions that the client supports, in ascending order. */
     const int64_t *minors;
     size_t minors_count;
-    /** Features the client would like to use; unknown ones are ignored. */
+    /**
+     * The optional features that the client wants to use. The server ignores any that it does not
+     * recognize.
+     */
     const zetcd_bytes *features;
     size_t features_count;
-    /** Free text for logs, for example mytool/1.0; the server keeps 100 characters. */
+    /**
+     * A free-form client name for logging, such as mytool/1.0. The server truncates it to 100
+     * characters.
+     */
     zetcd_bytes client;
-    /** Authentication token; empty = none. */
+    /** An authentication token, or empty if the client does not have one. */
     zetcd_bytes token;
 };
 
-/** Accepts a session and states the limits the client must keep. */
+/** Accepts a session and specifies the limits that the client must observe. */
 struct zetcd_welcome {
-    /** The highest minor version both sides speak; counts for the session. */
+    /**
+     * The minor protocol version for this session, which is the highest version that both sides
+     * support.
+     */
     int64_t minor;
-    /** Features the server has. */
+    /** The optional features that the server supports. */
     const zetcd_bytes *features;
     size_t features_count;
-    /** Id of the cluster, unsigned 64 bits. */
+    /** The cluster id, an unsigned 64-bit integer. */
     uint64_t cluster_id;
-    /** Id of the serving member, unsigned 64 bits. */
+    /** The id of the responding member, an unsigned 64-bit integer. */
     uint64_t member_id;
-    /** Its name, for people. */
+    /** The human-readable name of the responding member. */
     zetcd_bytes member_name;
-    /** Unique among the sessions of the gateway; for logs. */
+    /** The session id, for use in logs. It is unique within the gateway. */
     int64_t session_id;
-    /** For example 0.1.0. */
+    /** The server version, such as 0.1.0. */
     zetcd_bytes server_version;
-    /** Largest body of a REQ, in bytes. */
+    /** The maximum size of a REQ body, in bytes. */
     int64_t request_bytes_max;
-    /** Operations of a transaction. */
+    /** The maximum number of operations in a transaction. */
     int64_t txn_ops_max;
-    /** Requests the client may have unanswered. */
+    /** The maximum number of requests that the client may have in flight. */
     int64_t requests_inflight_max;
-    /** Silence, in milliseconds, after which a side sends a PING. */
+    /**
+     * How long either side waits without receiving anything before it sends a PING, in
+     * milliseconds.
+     */
     int64_t ping_interval_ms;
-    /** Silence, in milliseconds, after which either side gives the session up. */
+    /**
+     * How long either side waits without receiving anything before it abandons the session, in
+     * milliseconds.
+     */
     int64_t dead_after_ms;
     /**
-     * Opaque, at most 64 bytes; names this session in a FenceRequest. Empty = its writes cannot be
-     * fenced.
+     * An opaque value of up to 64 bytes that identifies this session in a FenceRequest. Empty if
+     * the session's writes cannot be fenced.
      */
     zetcd_bytes fence_secret;
 };
 
-/** Why a request failed; also the result of a failed request inside the node. */
+/** Describes why a request failed. Also used to report failed requests within a node. */
 struct zetcd_error_body {
-    /** Number of the error catalogue; 0 = not in it. */
+    /** The error's number in the error catalogue, or 0 if it is not listed there. */
     int64_t number;
-    /** gRPC status code. */
+    /** The gRPC status code. */
     int64_t code;
-    /** etcd's exact text. */
+    /** The error message, worded exactly as in etcd. */
     zetcd_bytes text;
-    /** Retry class; overrides the catalogue's. */
+    /** Retry class for this error. Takes precedence over the class listed in the catalogue. */
     int64_t retry;
-    /** For people and logs: which field, which limit. Not stable. */
+    /**
+     * Human-readable details, such as the field or limit involved. The wording is subject to
+     * change.
+     */
     zetcd_bytes detail;
 };
 
-/** Ends a session: the member stops, or the client is silent or does not read. */
+/**
+ * Closes a session because the member is shutting down, or because the client is unresponsive or
+ * has stopped reading.
+ */
 struct zetcd_go_away {
-    /** For people and logs. */
+    /** A human-readable reason for closing the session. */
     zetcd_bytes reason;
-    /** Milliseconds the client should wait before it connects again, plus jitter. */
+    /**
+     * How long the client should wait before reconnecting, in milliseconds. The client should add
+     * jitter to this delay.
+     */
     int64_t reconnect_after_ms;
-    /** Requests with this id or a higher one were not read, and never will be. 0 = not said. */
+    /**
+     * If nonzero, the server has not read any request with this id or higher, and never will. If
+     * 0, the server is not reporting which requests are unread.
+     */
     int64_t first_unread_id;
 };
 
-/** Removes a watcher; an unknown id is ignored, as in etcd. */
+/** Cancels a watcher. As in etcd, the request is ignored if the watcher does not exist. */
 struct zetcd_watch_cancel_request {
-    /** Must equal the request id of the frame. */
+    /** The id of the watch stream. Must match the frame's request id. */
     uint64_t stream_id;
-    /** Of the watcher; an unknown one is ignored. */
+    /** The id of the watcher to cancel. Unknown ids are ignored. */
     int64_t watch_id;
 };
 
-/** Asks for a progress notification of a whole stream. */
+/** Requests a progress notification for an entire watch stream. */
 struct zetcd_watch_progress_request {
-    /** Must equal the request id of the frame. */
+    /** The id of the watch stream. Must match the frame's request id. */
     uint64_t stream_id;
 };
 
 /**
- * Allows the server to send this much more on a stream; a stream begins with the credit of 6.4.
+ * Grants the server additional flow-control credit on a watch stream. See section 6.4 for a
+ * stream's initial credit.
  */
 struct zetcd_watch_credit {
-    /** Must equal the request id of the frame. */
+    /** The id of the watch stream. Must match the frame's request id. */
     uint64_t stream_id;
-    /** WatchResponse messages. */
+    /** The number of additional WatchResponse messages that the server may send. */
     int64_t messages;
-    /** Bytes of their bodies. */
+    /** The number of additional bytes that the server may send, counting only message bodies. */
     int64_t bytes;
 };
 
-/** Ends a stream and all its watchers; nothing is sent on it afterwards. */
+/**
+ * Closes a watch stream and cancels all of its watchers. No further messages are sent on the
+ * stream.
+ */
 struct zetcd_watch_close_request {
-    /** Must equal the request id of the frame. */
+    /** The id of the watch stream. Must match the frame's request id. */
     uint64_t stream_id;
 };
 

@@ -1,4 +1,4 @@
-/* Messages that arrive in parts, or wait to be read. */
+/* Message lists, used to reassemble partial responses and to queue unread responses. */
 #include <string.h>
 
 #include "client.h"
@@ -43,7 +43,7 @@ static size_t count_in(const void *message, const message_field *field)
     return count;
 }
 
-/** Copy the items of one message to a place; returns the place behind them. */
+/** Copy a message's array items to the destination, and return a pointer just past the last item. */
 static char *copy_items(char *place, const void *message, const message_field *field)
 {
     const char *items;

@@ -1,4 +1,4 @@
-/* Speaks the beginning of ZMTP (RFC 23) to an endpoint, and judges the answer. */
+/* Starts a ZMTP (RFC 23) handshake with an endpoint and classifies the response. */
 #include "probe.h"
 
 #include <string.h>
@@ -6,7 +6,10 @@
 
 enum { START_BYTES = 12, GREETING_BYTES = 64, ROUTING_ID_BYTES = 255 };
 
-/* ZMTP ignores the padding behind the first byte; the empty line in it makes an HTTP server answer at once. */
+/*
+ * ZMTP ignores the padding after the first byte. The blank line in the padding makes an HTTP server respond
+ * immediately.
+ */
 static const char GREETING[GREETING_BYTES] = "\xff\r\n\r\n\0\0\0\0\x7f\x03\0NULL";
 
 static bool says(const probe *self, const char *word)
@@ -40,7 +43,7 @@ probe_result probe_step(probe *self)
     while (judge(self) == PROBE_UNKNOWN && (id_size = zmq_recv(self->socket, id, sizeof(id), ZMQ_DONTWAIT)) >= 0) {
         size_t before = self->size, room = sizeof(self->answer) - before;
         int got = zmq_recv(self->socket, self->answer + before, room, ZMQ_DONTWAIT);
-        /* An empty message says that the connection has begun or ended. */
+        /* An empty message signals a connect or a disconnect. */
         if (got <= 0 && self->is_connected)
             return before == 0 ? PROBE_CLOSES : PROBE_UNKNOWN;
         if (got <= 0) {
@@ -49,7 +52,10 @@ probe_result probe_step(probe *self)
             continue;
         }
         self->size += (size_t)got < room ? (size_t)got : room;
-        /* Only now: a member that reads another mechanism closes the connection before it has named its own. */
+        /*
+         * Finish our greeting only after receiving the member's. A member that sees a different security mechanism
+         * disconnects before announcing its own.
+         */
         if (before < GREETING_BYTES && self->size >= GREETING_BYTES && judge(self) == PROBE_UNKNOWN)
             ask(self, id, id_size, START_BYTES, GREETING_BYTES);
     }

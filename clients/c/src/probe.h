@@ -1,4 +1,7 @@
-/* Finds out, without waiting, what listens at an endpoint whose handshake fails. libzmq seldom says why one does. */
+/*
+ * A non-blocking probe that identifies the service at an endpoint after a handshake failure, since libzmq rarely
+ * reports the cause.
+ */
 #ifndef PROBE_H
 #define PROBE_H
 
@@ -7,7 +10,7 @@
 
 typedef enum probe_result {
     PROBE_UNKNOWN,
-    /** It closes the connection without a word. */
+    /** The endpoint closed the connection without sending any data. */
     PROBE_CLOSES,
     PROBE_NOT_ZMTP,
     PROBE_PEER_PORT,
@@ -16,15 +19,15 @@ typedef enum probe_result {
 } probe_result;
 
 typedef struct probe {
-    /** Of the type ZMQ_STREAM; NULL = nothing is probed. */
+    /** A ZMQ_STREAM socket, or NULL if no probe is running. */
     void *socket;
     bool is_connected;
-    /** The greeting of the other side, and the beginning of its READY. */
+    /** The remote side's greeting, followed by the start of its READY command. */
     char answer[128];
     size_t size;
 } probe;
 
-/** Read what has come on the socket, and ask what is to be asked next; returns what is known now. */
+/** Read any available data and send the next part of the greeting. Return the probe's result so far. */
 probe_result probe_step(probe *self);
 
 #endif

@@ -1,7 +1,7 @@
 /*
- * Lock and election, as etcd's clients make them: every contender owns the key NAME/LEASE (in hex) with its lease,
- * and whoever has the oldest key owns the name. A contender waits for the key before its own only, so that a
- * release wakes one of them.
+ * Locks and elections, implemented as in etcd's clients. Each contender creates the key NAME/LEASE (with the lease
+ * id in hex) and attaches it to its lease. The contender with the oldest key holds the lock. Each waiter watches
+ * only the key immediately ahead of its own, so a release wakes just one waiter.
  */
 #include <inttypes.h>
 #include <stdio.h>
@@ -10,23 +10,26 @@
 #include "lease.h"
 
 enum {
-    /* Times that a transaction of unknown outcome is executed: each tests first what it changes. */
+    /*
+     * Maximum number of attempts for a transaction whose outcome is unknown. Retries are safe because every change is
+     * guarded by a comparison.
+     */
     ATTEMPTS = 3,
-    /* How often a waiting contender looks whether its lease lives. */
+    /* How often a waiting contender checks that its lease is still alive. */
     LOOK_INTERVAL = 1000,
-    /* How often it checks whether another thread has finished with its key. */
+    /* How often a contender checks whether another thread has finished using the same key. */
     CLAIM_INTERVAL = 20
 };
 
 typedef struct contender {
     zetcd *client;
-    /** NULL = it only reads. */
+    /** NULL for read-only operations. */
     zetcd_lease *lease;
-    /** NAME/LEASE; prefix is a part of it. */
+    /** The lock key, NAME/LEASE. prefix points into the same memory. */
     zetcd_bytes key;
     zetcd_bytes prefix;
     zetcd_bytes prefix_end;
-    /** What was allocated for them. */
+    /** The buffer that backs key, prefix and prefix_end. */
     char *room;
 } contender;
 
@@ -41,12 +44,12 @@ zetcd_bytes zetcd_lock_key(const zetcd_lease *lease, zetcd_bytes name, char *roo
 
 zetcd_compare zetcd_lock_is_owner(zetcd_bytes key, int64_t fencing_token)
 {
-    /* 0 would hold for a key that does not exist. */
+    /* Avoid comparing with 0, which would match a key that does not exist. */
     int64_t revision = fencing_token > 0 ? fencing_token : -1;
     return (zetcd_compare){.target = ZETCD_COMPARE_TARGET_CREATE, .key = key, .operand = {.number = revision}};
 }
 
-/** Begin a call of a contender; retire ends it. */
+/** Initialize a contender for one API call. The caller must release it with retire(). */
 static bool contend(contender *self, zetcd *client, const zetcd_lease *lease, zetcd_bytes name, zetcd_error *error)
 {
     *error = (zetcd_error){0};
@@ -73,7 +76,7 @@ static int retire(const contender *self, const zetcd_error *error)
     return error->number;
 }
 
-/** Make a transaction, again if its outcome is unknown; returns whether that was so for any attempt. */
+/** Run a transaction, retrying if its outcome is unknown. Return true if any attempt had an unknown outcome. */
 static bool transact(
     const contender *self, const zetcd_txn_request *request, zetcd_txn_response **response, zetcd_error *error)
 {
@@ -81,7 +84,7 @@ static bool transact(
         if (zetcd_call_txn(self->client, request, response, error) == 0)
             return i > 0;
         if (!error->may_have_happened) {
-            /* This attempt has changed nothing, but an earlier one may have. */
+            /* This attempt had no effect, but an earlier attempt may have been applied. */
             error->may_have_happened = i > 0;
             error->is_retryable = error->is_retryable && i == 0;
             return i > 0;
@@ -99,7 +102,7 @@ static zetcd_range_request oldest(const contender *self)
         .sort_target = ZETCD_SORT_TARGET_CREATE};
 }
 
-/** Do something if the contender's key was created at this revision; returns whether it was. */
+/** Run an operation only if the contender's key has this create revision. Return whether the operation ran. */
 static bool if_created_at(const contender *self, int64_t revision, zetcd_any operation, zetcd_error *error)
 {
     zetcd_compare is_own = zetcd_lock_is_owner(self->key, revision);
@@ -111,7 +114,10 @@ static bool if_created_at(const contender *self, int64_t revision, zetcd_any ope
     return is_done;
 }
 
-/** Wait for a clean-up as long as a call may take, or until the lease is lost; returns whether it is done. */
+/**
+ * Wait until a cleanup finishes, the client's timeout expires or the lease is lost. Return whether the cleanup
+ * finished.
+ */
 static bool wait_cleaned(const contender *self, uint64_t clean_up)
 {
     int64_t until = add(clock_ms(), self->client->timeout_ms);
@@ -123,7 +129,7 @@ static bool wait_cleaned(const contender *self, uint64_t clean_up)
     return true;
 }
 
-/** Change the value of the contender's key; returns whether it still was of this revision. */
+/** Update the value of the contender's key if it still has this create revision. Return whether it was updated. */
 static bool write_value(const contender *self, int64_t revision, zetcd_bytes value, zetcd_error *error)
 {
     zetcd_put_request request = {.key = self->key, .value = value, .lease = zetcd_lease_id(self->lease)};
@@ -135,7 +141,7 @@ static bool is_same(zetcd_bytes one, zetcd_bytes other)
     return one.size == other.size && (one.size == 0 || memcmp(one.data, other.data, one.size) == 0);
 }
 
-/** Create the contender's key unless it exists; takes what is known of it, and whether it is the oldest. */
+/** Create the contender's key if it does not exist. Store its state in key, and set is_first if it is the oldest. */
 static int enqueue(const contender *self, zetcd_bytes value, key_state *key, bool *is_first, zetcd_error *error)
 {
     zetcd_compare is_new = {.target = ZETCD_COMPARE_TARGET_CREATE, .key = self->key};
@@ -177,7 +183,7 @@ static int fail_taken(zetcd_error *error, bool is_lost)
     return error->number;
 }
 
-/** Wait for an event after a revision; returns false if there is none in time, or after an error. */
+/** Wait for an event after the given revision. Return false on timeout or error. */
 static bool wait_event(
     const contender *self, zetcd_watch_create_request request, int64_t revision, int64_t until, zetcd_error *error)
 {
@@ -188,7 +194,7 @@ static bool wait_event(
         zetcd_watch_response *response = NULL;
         int64_t left = until == FAR ? LOOK_INTERVAL : earliest(until - clock_ms(), LOOK_INTERVAL);
         zetcd_watch_next(watch, left > 0 ? left : 0, &response, error);
-        /* What is compacted may have been an event. */
+        /* Treat a compaction as an event, because the compacted history may have contained one. */
         has_event = error->number == ZETCD_ERROR_COMPACTED || (response != NULL && response->events_count > 0);
         bool is_lost = self->lease != NULL && zetcd_lease_is_lost(self->lease);
         is_over = error->number != 0 || clock_ms() >= until || is_lost;
@@ -198,7 +204,7 @@ static bool wait_event(
     return has_event;
 }
 
-/** Wait until every older key is gone: always for the youngest of them. */
+/** Wait until all older keys have been deleted, always watching the key immediately ahead in the queue. */
 static int wait_turn(const contender *self, int64_t revision, int64_t until, zetcd_error *error)
 {
     static const int64_t no_puts[] = {ZETCD_WATCH_FILTER_NOPUT};
@@ -219,7 +225,7 @@ static int wait_turn(const contender *self, int64_t revision, int64_t until, zet
     }
 }
 
-/** Make sure that the lease did not end, and take the key with it, while the contender waited. */
+/** Verify that the contender's key still exists, since its lease may have expired during the wait. */
 static int check_own(const contender *self, int64_t revision, zetcd_error *error)
 {
     zetcd_range_response *found = NULL;
@@ -230,7 +236,7 @@ static int check_own(const contender *self, int64_t revision, zetcd_error *error
     return is_own ? 0 : fail_taken(error, true);
 }
 
-/** Wait until no other attempt of the lease has the key. One that only tries waits for a clean-up alone. */
+/** Wait until no other attempt with the same lease is using the key. A try-lock waits only for a pending cleanup. */
 static int take_claim(const contender *self, bool waits, int64_t until, zetcd_error *error)
 {
     until = waits ? until : add(clock_ms(), self->client->timeout_ms);
@@ -245,7 +251,7 @@ static int take_claim(const contender *self, bool waits, int64_t until, zetcd_er
     return fail_taken(error, true);
 }
 
-/** Own the name, or leave the queue; returns the fencing token, 0 after an error. */
+/** Acquire the lock, or leave the queue on failure. Return the fencing token, or 0 on error. */
 static int64_t attempt(const contender *self, zetcd_bytes value, bool waits, int64_t until, zetcd_error *error)
 {
     key_state key = {0};
@@ -293,7 +299,7 @@ bool zetcd_lock_is_held(const zetcd_lease *lease, zetcd_bytes name, int64_t fenc
     return is_held;
 }
 
-/** Release the name that was owned with this token. */
+/** Release the lock that was acquired with this fencing token. */
 static void release(const contender *self, int64_t fencing_token, zetcd_error *error)
 {
     uint64_t clean_up = claim_release(self->client, self->lease, self->key, fencing_token);
@@ -303,7 +309,7 @@ static void release(const contender *self, int64_t fencing_token, zetcd_error *e
         set_unknown(error, "no answer before the deadline; the key is deleted in the background");
         return;
     }
-    /* Nothing works in the background for a lost lease, or for a token that it does not know. */
+    /* Delete the key directly, because there is no background cleanup for a lost lease or an unknown token. */
     zetcd_delete_range_request request = {.key = self->key};
     if_created_at(self, fencing_token, (zetcd_any){ZETCD_DELETE_RANGE_REQUEST, &request}, error);
 }
@@ -361,7 +367,10 @@ int zetcd_leader(zetcd *client, zetcd_bytes name, zetcd_range_response **leader,
     return retire(&self, error);
 }
 
-/** Take the leader unless it is the known one. Otherwise wait for a change; returns whether one came. */
+/**
+ * Store the current leader in the output parameter if it differs from the known leader. Otherwise, wait for a change
+ * and return whether one occurred.
+ */
 static bool observe_once(
     const contender *self, int64_t known, int64_t until, zetcd_range_response **leader, zetcd_error *error)
 {

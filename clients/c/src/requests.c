@@ -1,9 +1,9 @@
-/* What users call to send requests, with callbacks and without. */
+/* Public functions for sending requests, in blocking and callback-based forms. */
 #include <stdlib.h>
 
 #include "client.h"
 
-/** Whether a request changes nothing, or nothing that once more would change again. */
+/** Return whether a request is read-only or idempotent. */
 static bool is_repeatable(const request_type *type, const void *request)
 {
     if (type->repeat != REPEAT_READS)

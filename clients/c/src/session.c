@@ -1,5 +1,5 @@
 /*
- * One session after the other.
+ * The session state machine. A client has at most one session at a time.
  *
  *   IDLE ──a call──> CONNECTING ──WELCOME──> (LOGGING_IN) ──> READY
  *     ^                  ^  │ failed                            │ lost, silent, GOAWAY, gap, refused
@@ -13,12 +13,12 @@
 enum {
     RECONNECT_PAUSE = 50,
     RECONNECT_PAUSE_MAX = 1000,
-    /* Clients of a member that stops come to the others within this time. */
+    /* When a member shuts down, its clients spread their reconnects to other members over this interval. */
     GOAWAY_SPREAD = 100,
-    /* The longest time for which a member can send its clients away. */
+    /* Upper bound on the reconnect delay that a member can request. */
     AWAY_MAX = 10000,
     PING_INTERVAL = 2000,
-    /* Time that a connection is kept at least before it is given up for a member that serves nobody. */
+    /* Minimum time to stay connected before failing over from a member that is not serving requests. */
     MOVE_INTERVAL = 1000,
     LOGINS_MAX = 3
 };
@@ -47,7 +47,7 @@ static const char *url_of(const zetcd *client)
     return client->endpoints[client->position].url;
 }
 
-/** Choose the next member that may be called now; returns how long to wait if there is none. */
+/** Select the next member to connect to. Return 0 if it can be contacted now, or otherwise the time to wait. */
 static int64_t choose_endpoint(zetcd *client)
 {
     int64_t earliest = FAR;
@@ -117,7 +117,7 @@ void session_end(zetcd *client, const zetcd_error *error, int64_t pause, bool mo
         int64_t backoff = random_pause(client, RECONNECT_PAUSE, RECONNECT_PAUSE_MAX, rounds - 1);
         pause = pause > backoff ? pause : backoff;
     }
-    /* The step connects: it comes by here again soon. */
+    /* Leave the reconnect to zetcd_step, which will run the session timer again shortly. */
     pause_for(client, pause);
 }
 
@@ -135,7 +135,7 @@ static void session_refused(zetcd *client, const zetcd_error *error, bool is_for
     bool is_any_left = false;
     for (size_t i = 0; i < client->endpoints_count; i++)
         is_any_left |= !client->endpoints[i].is_refused;
-    /* A session that only fell asleep may go on where it was. */
+    /* If the session merely expired while idle, reconnect to the same member. */
     session_end(client, error, 0, error->number != ZETCD_ERROR_SESSION_EXPIRED);
     if (is_any_left)
         return;
@@ -150,7 +150,7 @@ void session_broken(zetcd *client, loss cause)
 {
     zetcd_error error;
     set_not_connected(&error, url_of(client), cause.reason);
-    /* Options that have worked once may work again, for example after a change of keys. */
+    /* If these options have worked before, the failure may be temporary, for example during a key rotation. */
     error.is_retryable = cause.failure == ZETCD_CONNECT_FAILURE_NONE || client->was_welcomed;
     session_refused(client, &error, !error.is_retryable);
     client->connect_failure = cause.failure;
@@ -169,7 +169,7 @@ void session_move_on(zetcd *client, const zetcd_error *error)
         session_end(client, error, 0, true);
 }
 
-/* --- log-in --------------------------------------------------------------------------------------------- */
+/* --- login ---------------------------------------------------------------------------------------------- */
 
 static void serve(zetcd *client)
 {
@@ -203,7 +203,7 @@ bool login_mends(const zetcd *client, const zetcd_error *error, int attempts)
 {
     if (client->options.user == NULL || attempts >= LOGINS_MAX)
         return false;
-    /* With a token, it is the name in the request that is empty. */
+    /* If the client has a token, USER_EMPTY refers to a user name in the request, so logging in would not help. */
     return error->number == ZETCD_ERROR_INVALID_AUTH_TOKEN || error->number == ZETCD_ERROR_AUTH_OLD_REVISION ||
            (error->number == ZETCD_ERROR_USER_EMPTY && client->token == NULL);
 }
@@ -292,7 +292,7 @@ static void on_welcome(zetcd *client, const zetcd_welcome *welcome)
     client->knows_need_leader = has_feature(welcome, "need-leader");
     fence_welcomed(client, welcome->fence_secret, has_feature(welcome, "fence"));
     client->in_flight_max = (size_t)at_least(welcome->requests_inflight_max, 1);
-    /* Times beyond a day would only serve to overflow. */
+    /* Ignore intervals of a day or more, to avoid overflow. */
     int64_t ping = welcome->ping_interval_ms, dead = welcome->dead_after_ms;
     client->ping_interval = ping > 0 && ping < 86400000 ? ping : PING_INTERVAL;
     client->dead_after = dead > 0 && dead < 86400000 ? dead : 3 * client->ping_interval;
@@ -331,11 +331,11 @@ static void on_goaway(zetcd *client, const zetcd_go_away *goaway)
     if (wait > 0)
         client->endpoints[client->position].not_before = client->now + wait + random_pause(client, wait, wait, 0);
     calls_take_back(client, goaway->first_unread_id, &error);
-    /* Or all clients of a member that stops come to the next one at the same moment. */
+    /* Add jitter so that the clients of a stopping member do not all reconnect to the next member at once. */
     session_end(client, &error, random_pause(client, GOAWAY_SPREAD, GOAWAY_SPREAD, 0), true);
 }
 
-/** Decode a frame that the session itself has to read, and act on it. */
+/** Decode and handle a session-level frame. */
 static void on_session_frame(zetcd *client, int kind, uint64_t id, const uint8_t *body, size_t size)
 {
     const message_type *type = kind == FRAME_WELCOME ? &type_welcome
@@ -365,7 +365,7 @@ static void on_answer(zetcd *client, int kind, uint64_t id, const uint8_t *body,
         call_answered(client, (call *)found, body, size, kind == FRAME_PARTIAL);
     else if (kind == FRAME_RES && client->state == LOGGING_IN && id == client->login_id)
         on_token(client, body, size);
-    /* Otherwise it was cancelled or closed meanwhile. */
+    /* Otherwise, the call or watch has already been canceled or closed, so the frame is ignored. */
 }
 
 void session_frame(zetcd *client, const uint8_t *frame, size_t size)
@@ -399,7 +399,7 @@ void session_frame(zetcd *client, const uint8_t *frame, size_t size)
     }
 }
 
-/* --- time ----------------------------------------------------------------------------------------------- */
+/* --- timers --------------------------------------------------------------------------------------------- */
 
 void session_wake(zetcd *client)
 {
@@ -409,7 +409,7 @@ void session_wake(zetcd *client)
         return;
     zetcd_error error;
     set_not_connected(&error, url_of(client), "no answer since the client was last used");
-    /* Not the server's fault: no pause. */
+    /* The server is not at fault, so reconnect without backing off. */
     client->failures = -1;
     session_end(client, &error, 0, false);
 }

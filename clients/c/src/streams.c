@@ -1,5 +1,6 @@
 /*
- * Watches across connections. Each has a stream of its own, so that a reader who stops holds up itself only.
+ * Watches that resume across connections. Each watch has its own stream, so a stalled reader does not block other
+ * watches.
  *
  * Invariants
  *   - next_revision is the first revision of which not everything is unread or was taken: a new stream starts
@@ -32,7 +33,7 @@ bool streams_are_wanted(const zetcd *client)
     return each != NULL;
 }
 
-/** Note that the stream is gone; what was not complete will come again. */
+/** Mark the stream as closed and discard any incomplete response, which will be resent when the watch resumes. */
 static void suspend(zetcd_watch *watch)
 {
     if (watch->named.id != 0)
@@ -47,7 +48,7 @@ static void end_watch(zetcd_watch *watch, const zetcd_error *error)
     wake(watch);
 }
 
-/** Open a stream if there is none, and if so little is unread that new credit is due. */
+/** Open a stream for the watch if it needs one and has few enough unread responses to grant new credit. */
 static void open_stream(zetcd_watch *watch)
 {
     zetcd *client = watch->client;
@@ -63,7 +64,7 @@ static void open_stream(zetcd_watch *watch)
     }
     zetcd_watch_create_request request = *watch->request;
     request.stream_id = client->last_id + 1;
-    /* Before it was created once, "from now on" still means the moment of creation. */
+    /* Until the watch is first created, use the requested start revision, where 0 means the time of creation. */
     request.start_revision = watch->is_created ? watch->next_revision : watch->request->start_revision;
     transport_expect(&client->transport, client->in_flight.count, client->watches_count);
     if (!send_message(client, FRAME_WATCH, request.stream_id, &type_watch_create_request, &request))
@@ -108,7 +109,7 @@ void streams_timer(zetcd *client)
     }
 }
 
-/* --- from the server -------------------------------------------------------------------------------------- */
+/* --- server responses ------------------------------------------------------------------------------------- */
 
 void stream_refused(zetcd *client, zetcd_watch *watch, const zetcd_error *error)
 {
@@ -125,7 +126,7 @@ void stream_refused(zetcd *client, zetcd_watch *watch, const zetcd_error *error)
     open_stream(watch);
 }
 
-/** Say why the server has ended a watch. */
+/** Return an error that describes why the server canceled a watch. */
 static zetcd_error error_of_cancel(const zetcd_watch_response *response)
 {
     zetcd_error error;
@@ -172,21 +173,21 @@ static void created(zetcd_watch *watch, const zetcd_watch_response *response, si
     wake(watch);
 }
 
-/** The server says with each complete response up to where the watcher has everything. */
+/** Advance the resume revision. A complete response confirms that all events up to its revision have been sent. */
 static void note_progress(zetcd_watch *watch, const zetcd_watch_response *response)
 {
     if (response->header.revision >= watch->next_revision)
         watch->next_revision = revision_after(response);
 }
 
-/** Whether a response is progress that only the library has asked for. */
+/** Return whether a response is a progress notification that the library requested but the application did not. */
 static bool is_hidden(const zetcd_watch *watch, const zetcd_watch_response *response)
 {
     bool is_fragment = response->fragment || watch->fragments.count > 0;
     return response->events_count == 0 && !is_fragment && !watch->request->progress_notify;
 }
 
-/** Keep a response until it is taken; false if there is no memory for it. */
+/** Queue a response for the application to read. Return false if allocation fails. */
 static bool deliver(zetcd_watch *watch, zetcd_watch_response *response, size_t size)
 {
     uint64_t stream = watch->named.id;
@@ -218,7 +219,7 @@ static void canceled(zetcd *client, zetcd_watch *watch, const zetcd_watch_respon
 void stream_response(zetcd *client, zetcd_watch *watch, const uint8_t *body, size_t size)
 {
     void *message = NULL;
-    /* Only the rest of a revision may come when the credit is used up. */
+    /* Once the credit is exhausted, the server may send only the remaining fragments of the current revision. */
     if (watch->fragments.count == 0 && (watch->credit_messages <= 0 || watch->credit_bytes <= 0)) {
         session_lost(client, "it sends more of a watch than it may");
         return;
@@ -257,9 +258,9 @@ void stream_response(zetcd *client, zetcd_watch *watch, const uint8_t *body, siz
     zetcd_free(message);
 }
 
-/* --- for users -------------------------------------------------------------------------------------------- */
+/* --- public API ------------------------------------------------------------------------------------------- */
 
-/** Make a copy of a request that owns all its bytes. */
+/** Make a deep copy of a request. */
 static enum codec_result copy_request(const zetcd_watch_create_request *request, void **copy)
 {
     buffer body = {0};
@@ -328,7 +329,7 @@ zetcd_watch *zetcd_watch_open(zetcd *client, const zetcd_watch_create_request *r
     return NULL;
 }
 
-/** Grant what was taken, once it is half of what a stream begins with. */
+/** Return consumed credit to the server once it reaches half of a stream's initial credit. */
 static void grant(zetcd_watch *watch)
 {
     zetcd *client = watch->client;
@@ -344,7 +345,7 @@ static void grant(zetcd_watch *watch)
     client_hurry(client);
 }
 
-/** Take what has arrived; NULL if there is nothing. */
+/** Dequeue the next unread response, or return NULL if there is none. */
 static zetcd_watch_response *take(zetcd_watch *watch)
 {
     const part *taken = part_take(&watch->unread);

@@ -1,6 +1,7 @@
 /*
- * ZeroMQ never reconnects by itself here: a new connection is a new session, which only session.c begins.
- * The descriptor for event loops is an epoll set of ZeroMQ's own descriptors and a timer, so it never changes.
+ * ZeroMQ's automatic reconnection is not used, because each connection is a new session and only session.c starts
+ * sessions. The descriptor exposed to event loops never changes, because it is an epoll set that wraps ZeroMQ's
+ * descriptors and a timer.
  */
 #include "transport.h"
 
@@ -16,13 +17,13 @@
 enum {
     EVENTS = ZMQ_EVENT_DISCONNECTED | ZMQ_EVENT_CLOSED | ZMQ_EVENT_HANDSHAKE_FAILED_NO_DETAIL |
              ZMQ_EVENT_HANDSHAKE_FAILED_PROTOCOL | ZMQ_EVENT_HANDSHAKE_FAILED_AUTH | ZMQ_EVENT_HANDSHAKE_SUCCEEDED,
-    /* An endpoint whose handshake takes longer is probed. */
+    /* Probe the endpoint if the handshake takes longer than this. */
     HANDSHAKE_TIME = 250,
-    /* Frames that may wait unread beyond those that the member owes: pings, parts of ranges, late answers. */
+    /* Extra receive queue capacity beyond the expected responses, for pings, partial ranges and late responses. */
     SPARE_FRAMES = 4096,
-    /* Frames that may be read before the limit of the queue must move. */
+    /* Number of frames to read between updates of the receive queue limit. */
     LIMIT_STEP = 4096,
-    /* The limit counts all frames of a connection in 31 bits. These two keep it within them. */
+    /* The queue limit is a 31-bit value that counts all frames on a connection. These caps keep it from overflowing. */
     CONNECTION_FRAMES_MAX = 2000000000,
     OWED_FRAMES_MAX = 100000000
 };
@@ -83,9 +84,9 @@ static bool fail(transport *link, const char *what, const char *detail)
 }
 
 /**
- * Set the limit of the queue for the next LIMIT_STEP frames: docs/protocol.md, 2.3.
- * libzmq can abort when it resumes a connection whose queue was full. It resumes when half of the limit has been read,
- * so that half must not lie within the step.
+ * Set the receive queue limit for the next LIMIT_STEP frames (see docs/protocol.md, 2.3). libzmq can abort when it
+ * resumes a connection whose queue was full. It resumes once the number of frames read reaches half of the limit, so
+ * that point must not fall within the next LIMIT_STEP frames.
  */
 static bool move_limit(transport *link)
 {
@@ -107,13 +108,16 @@ void transport_expect(transport *link, size_t requests, size_t watches)
     move_limit(link);
 }
 
-/* Until ZeroMQ connects again by itself. With -1 it drops unread frames, such as GOAWAY, when the connection ends. */
+/*
+ * A reconnect interval long enough to effectively disable reconnection. Using -1 instead would make ZeroMQ drop unread
+ * frames, such as GOAWAY, on disconnect.
+ */
 enum { NEVER_MS = INT32_MAX / 4 };
 
 static bool set_options(transport *link, const char *url, const zetcd_options *options)
 {
     void *socket = link->socket;
-    /* The server's limit of requests bounds what waits here to be sent. */
+    /* The send queue needs no limit, because the server's cap on in-flight requests already bounds it. */
     bool is_set = set_int(socket, ZMQ_SNDHWM, 0) && move_limit(link) && set_int(socket, ZMQ_LINGER, 0) &&
                   set_int(socket, ZMQ_RECONNECT_IVL, NEVER_MS) && set_int(socket, ZMQ_TCP_KEEPALIVE, 1) &&
                   set_int(socket, ZMQ_IPV6, strchr(url, '[') != NULL) &&
@@ -154,7 +158,7 @@ void transport_open(transport *link, const char *url, key_trial *trial, const ze
 
 static void close_socket(const transport *link, void *socket, int linger_ms)
 {
-    /* ZeroMQ closes the descriptor later, in a thread of its own. */
+    /* Remove the descriptor from the epoll set now, because ZeroMQ closes it later in a background thread. */
     epoll_ctl(link->poll_fd, EPOLL_CTL_DEL, fd_of(socket), NULL);
     set_int(socket, ZMQ_LINGER, linger_ms);
     zmq_close(socket);
@@ -215,7 +219,9 @@ bool transport_send(transport *link, int type, uint64_t id, uint32_t deadline_ms
     if (zmq_msg_send(&frame, link->socket, ZMQ_DONTWAIT) >= 0)
         return true;
     zmq_msg_close(&frame);
-    /* A queue without a limit is never full: the connection has gone, and the monitor is about to say so. */
+    /*
+     * The send queue is unbounded, so EAGAIN means that the connection is gone. The monitor will report this shortly.
+     */
     return zmq_errno() == EAGAIN ? false : fail(link, "a frame cannot be sent", zmq_strerror(zmq_errno()));
 }
 
@@ -242,7 +248,10 @@ bool transport_has_input(transport *link)
 
 void transport_arm(transport *link, int64_t at, int64_t now)
 {
-    /* A timer that comes too early costs a turn; one that is set anew costs a call of the system. */
+    /*
+     * If the timer is already set to fire sooner, leave it. An early wakeup costs only an extra step, whereas rearming
+     * costs a system call.
+     */
     if (at >= link->armed_at && link->armed_at > now)
         return;
     struct itimerspec due = {{0, 0}, {0, 0}};

@@ -1,6 +1,6 @@
 /*
- * The driver of protocol/conformance/README.md. It is an event loop: it waits for its input and for the client's
- * file descriptor. The commands that block are in driver_locks.c.
+ * The conformance test driver described in protocol/conformance/README.md. It runs an event loop that polls stdin
+ * and the client's file descriptor. Blocking commands are implemented in driver_locks.c.
  */
 #include "driver.h"
 
@@ -67,7 +67,7 @@ static void add_event(driver *self, const zetcd_event *event)
     free(key);
 }
 
-/** Answer the commands that wait for the watch, as far as it has come. */
+/** Respond to any pending watch commands that can now be completed. */
 static void look_at_watch(driver *self)
 {
     if (self->watch == NULL)
@@ -178,7 +178,7 @@ static void command_of(driver *self, const json *command)
         answer_error(id, &error);
 }
 
-/** Do what the complete lines of the input say; returns how many bytes of it are left. */
+/** Execute the command on each complete input line. Return the number of bytes left in the buffer. */
 static size_t read_lines(driver *self, char *input, size_t size)
 {
     char *begin = input, *end;

@@ -1,4 +1,4 @@
-/* The commands of the driver that block: each runs in a thread of its own. */
+/* The driver's blocking commands. Each command runs in its own thread. */
 #include <inttypes.h>
 #include <stdio.h>
 #include <stdlib.h>
@@ -11,7 +11,7 @@ enum { TEXT_BYTES = 256, TTL = 3600 };
 struct acquired {
     acquired *next;
     char handle[TEXT_BYTES];
-    /** NULL = it was ended. */
+    /** NULL once the lease has been closed. */
     zetcd_lease *lease;
     int64_t token;
 };
@@ -152,7 +152,7 @@ void locks_shut(driver *self)
 {
     turns_abandon();
     if (self->lease != NULL) {
-        /* A dialogue that is over answers nothing. */
+        /* Use a minimal timeout, because the test server stops responding once the dialogue has finished. */
         zetcd_set_timeout(self->client, 1);
         end_lease(self, NULL);
     }

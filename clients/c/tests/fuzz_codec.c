@@ -1,6 +1,7 @@
 /*
- * Bodies of the vectors with a few bytes changed, cut or added, decoded as every kind of message: nothing may be
- * read or written that is not there. What can be read is written again, and must then be read again.
+ * Fuzzes the codec by changing, truncating or inserting bytes in the test vectors and decoding the result as every
+ * message type. Decoding must never access memory out of bounds. Any message that decodes successfully is re-encoded
+ * and must decode again.
  *
  *   fuzz_codec codec.json [SEED] [ROUNDS]
  */
@@ -49,7 +50,7 @@ static size_t change(uint8_t *body, size_t size)
 
 static bool survives(const message_type *type, const uint8_t *body, size_t size)
 {
-    /* Memory of exactly this size, so that a sanitizer sees each byte too many. */
+    /* Allocate the exact size so that a sanitizer detects even a one-byte overrun. */
     uint8_t *exact = malloc(size > 0 ? size : 1);
     if (exact == NULL)
         abort();

@@ -11,7 +11,7 @@ static uint32_t pick(gateway *self, uint32_t below)
     return (uint32_t)(self->chance >> 33) % below;
 }
 
-/** Change, cut or lengthen a frame; most of what comes out still looks like one. */
+/** Corrupt, truncate or extend a frame. In most cases the result still resembles a valid frame. */
 static size_t spoil(gateway *self, uint8_t *frame, size_t size)
 {
     switch (pick(self, 6)) {
@@ -33,7 +33,7 @@ static size_t spoil(gateway *self, uint8_t *frame, size_t size)
     }
 }
 
-/** Answer a frame by another one with the same id. */
+/** Send a response frame with the same id as the request frame. */
 static void answer(
     gateway *self, zmq_msg_t *to, const uint8_t *frame, int kind, const message_type *type, const void *message)
 {

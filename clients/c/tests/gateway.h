@@ -1,4 +1,7 @@
-/* A gateway in a thread, for tests: it accepts sessions and answers log-ins, puts, reads in two parts, and watches. */
+/*
+ * A fake gateway that runs in a thread for testing. It accepts sessions and serves logins, puts, watches and reads.
+ * Read responses are split into two parts.
+ */
 #ifndef GATEWAY_H
 #define GATEWAY_H
 
@@ -9,16 +12,16 @@
 #include "messages.h"
 
 typedef struct gateway {
-    /** Its secret key; empty = unencrypted. */
+    /** The gateway's secret key, or empty to disable encryption. */
     char secret[41];
-    /** It serves only who has logged in since it began. */
+    /** If true, clients are served only if they have logged in since the gateway started. */
     bool wants_user;
     zetcd_bytes fence_secret;
-    /** Responses that it sends on each watch, whatever the client grants. */
+    /** Number of responses to send on each watch, regardless of the credit that the client grants. */
     int flood;
-    /** Not 0: it spoils every second frame, and this begins the chance. */
+    /** If nonzero, the gateway corrupts about half of its frames, using this value as the random seed. */
     uint64_t chance;
-    /** Where it listens. */
+    /** The URL that the gateway listens on. */
     char url[256];
     void *context;
     void *socket;
@@ -27,7 +30,7 @@ typedef struct gateway {
     atomic_int puts;
 } gateway;
 
-/** Begin; what stands above url is to be set before. */
+/** Start the gateway. The caller must first set all fields that precede url in the struct. */
 void gateway_start(gateway *self);
 void gateway_stop(gateway *self);
 

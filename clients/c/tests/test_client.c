@@ -1,4 +1,7 @@
-/* What the dialogues of protocol/conformance do not ask for: keys, log-in, blocking calls, and a gateway gone mad. */
+/*
+ * Tests for behavior that protocol/conformance does not cover: encryption keys, login, blocking calls and a misbehaving
+ * gateway.
+ */
 #include <stdio.h>
 #include <stdlib.h>
 #include <unistd.h>
@@ -50,7 +53,7 @@ static void never_done(void *context, const zetcd_error *error, void *response)
     check(false, "a cancelled call has no callback");
 }
 
-/** The gateway answers neither deletions nor fences. */
+/** This test relies on the fake gateway never responding to delete or fence requests. */
 static void test_cancel(void)
 {
     gateway server = {.fence_secret = {"secret", 6}};
@@ -185,7 +188,7 @@ static int64_t queue_room(const zetcd *client)
     return limit - client->transport.frames_read;
 }
 
-/** The receive queue is small, grows with the open watches, and is never without a limit. */
+/** The receive queue starts small, grows with the number of open watches, and is always bounded. */
 static void test_queue(void)
 {
     enum { WATCHES = 40 };
@@ -216,7 +219,7 @@ static void test_queue(void)
     gateway_stop(&server);
 }
 
-/** Whatever the gateway sends, every call ends, and puts are not repeated. */
+/** No matter what the gateway sends, every call must complete and no put may be sent twice. */
 static void test_madness(uint64_t seed)
 {
     gateway server = {.chance = seed};

@@ -1,4 +1,4 @@
-/* The vectors of protocol/vectors/codec.json: every frame means what it should, and is made again byte by byte. */
+/* Checks that every frame in protocol/vectors/codec.json decodes to the expected value and re-encodes byte for byte. */
 #include <inttypes.h>
 #include <stdio.h>
 #include <stdlib.h>
@@ -88,7 +88,7 @@ static bool is_field(const message_field *field, const char *message, const json
     return true;
 }
 
-/** Compare with an array of the message's fields, as far as it goes. */
+/** Compare a message with a JSON array of expected field values. Fields beyond the end of the array are ignored. */
 static bool is_message(const message_type *type, const char *message, const json *expected)
 {
     const json *each = expected->first;
@@ -134,7 +134,7 @@ static bool is_read(const json *vector)
     const char *wanted = is_canonical ? hex + 2 * HEADER_BYTES : json_text(vector, "canonical_body");
     is_good = is_good && encode_message(&again, type, message) == CODEC_OK && is_hex(again.data, again.size, wanted);
     free(again.data);
-    /* A body that breaks off is never read. */
+    /* A truncated body must always be rejected. */
     for (size_t cut = 0; is_good && cut < size; cut++) {
         void *part = NULL;
         is_good = decode_message(type, frame + HEADER_BYTES, cut, &part) == CODEC_MALFORMED && part == NULL;

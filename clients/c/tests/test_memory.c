@@ -1,4 +1,7 @@
-/* Every allocation of the library fails once: nothing crashes, leaks or waits for ever, and errors say what is true. */
+/*
+ * Makes each of the library's allocations fail in turn, and checks that the library does not crash, leak or hang and
+ * that it reports errors accurately.
+ */
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
@@ -14,7 +17,7 @@ void *__wrap_calloc(size_t count, size_t size);
 void *__wrap_realloc(void *memory, size_t size);
 char *__wrap_strdup(const char *text);
 
-/** Allocations of this thread until one fails; 0 = none does. */
+/** Counts down this thread's allocations to the one that will fail. 0 disables failure injection. */
 static _Thread_local int countdown;
 
 static bool fails(void)
@@ -42,7 +45,7 @@ char *__wrap_strdup(const char *text)
     return fails() ? NULL : __real_strdup(text);
 }
 
-/** Use a client; returns whether all that failed has said so. */
+/** Exercise a client and return whether every failure was reported correctly. */
 static bool use(const char *url)
 {
     const zetcd_bytes key = {"a", 1};
@@ -77,7 +80,7 @@ int main(void)
             fprintf(stderr, "wrong after allocation %d has failed\n", number);
             failed++;
         }
-        /* A slow machine may end a round before it has reached the allocation. */
+        /* On a slow machine, a round may finish before it reaches the allocation that is set to fail. */
         misses = countdown == 0 ? 0 : misses + 1;
     } while (misses < 5 && number < 1000);
     countdown = 0;

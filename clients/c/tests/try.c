@@ -1,6 +1,6 @@
 /*
- * Tries a real cluster: try tcp://127.0.0.1:2382[,…]. It writes below /libzetcd/ and leaves nothing there.
- * Says what is wrong, and how often.
+ * A smoke test against a real cluster. Usage: try tcp://127.0.0.1:2382[,…]. The test writes keys under /libzetcd/,
+ * removes them afterward, and reports each failed check.
  */
 #include <inttypes.h>
 #include <stdio.h>
@@ -102,7 +102,7 @@ static bool is_owner(zetcd *client, const zetcd_lease *lease, zetcd_bytes name, 
     return has_succeeded;
 }
 
-/** Return the revision of the leader's key, if it is another one than this; otherwise 0. */
+/** Return the mod revision of the leader's key if it differs from known, or 0 otherwise. */
 static int64_t observe(zetcd *client, zetcd_bytes name, int64_t known, int64_t timeout_ms, zetcd_error *error)
 {
     zetcd_range_response *leader = NULL;
@@ -131,7 +131,7 @@ static void try_release(zetcd *client, const char *endpoints)
     check(observe(client, name, 0, -1, &error) == first && observe(client, name, first, 50, &error) == 0,
         "observer of an owner that stays", &error);
 
-    /* This client is too hasty to open a session. So only the thread of the lease can delete the key. */
+    /* This client's timeouts are too short to open a session, so only the lease thread can delete the key. */
     zetcd *hasty = zetcd_open(endpoints, &(zetcd_options){.timeout_ms = 1, .connect_timeout_ms = 1}, &error);
     zetcd_unlock(hasty, one, name, first, &error);
     zetcd_close(hasty);

@@ -1,4 +1,4 @@
-/* The linker sends the calls of poll() here: --wrap=poll. */
+/* The linker option --wrap=poll redirects calls to poll() to this file. */
 #include "turns.h"
 
 #include <poll.h>
@@ -7,7 +7,7 @@
 #include <stdlib.h>
 #include <unistd.h>
 
-/* Another thread's step may have brought what this one waits for, so it checks that often. */
+/* Wake up at least this often, because another thread may have received the response that this one is waiting for. */
 enum { POLL_MS_MAX = 10 };
 
 typedef struct job {
@@ -22,7 +22,7 @@ int __wrap_poll(struct pollfd *fds, nfds_t count, int timeout_ms);
 static pthread_mutex_t turn = PTHREAD_MUTEX_INITIALIZER;
 static int generation;
 static int jobs_count;
-/** False in the threads of leases, which have clients of their own. */
+/** False in lease threads, which use their own clients. */
 static _Thread_local bool takes_turns;
 static _Thread_local const job *own_job;
 

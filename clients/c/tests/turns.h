@@ -1,17 +1,17 @@
 /*
- * Lets several threads use one client, so that a dialogue can give commands while a lock waits.
- * Only the thread that has the turn runs. It passes the turn on inside poll(), where the library is between two steps.
+ * Lets several threads share one client, so that a conformance dialogue can issue commands while a lock call is
+ * blocked. Only one thread runs at a time. It yields inside poll(), where the library is between steps.
  */
 #ifndef TURNS_H
 #define TURNS_H
 
-/** Give the calling thread the turn. */
+/** Register the calling thread for cooperative scheduling, and wait until it may run. */
 void turns_begin(void);
 
-/** Run a function in a thread of its own, which takes turns with the others. */
+/** Run a function in a new thread that takes turns with the other threads. */
 void turns_spawn(void (*function)(void *), void *argument);
 
-/** Never give a turn again to the threads that were spawned so far. */
+/** Permanently suspend all threads that have been spawned so far. */
 void turns_abandon(void);
 
 #endif

@@ -1,9 +1,9 @@
-"""Writes the C types and tables of all messages, from protocol/schema.json: `python3 tools/messages.py [--check]`.
+"""Generates the C message types and tables from protocol/schema.json: `python3 tools/messages.py [--check]`.
 
 Files
-    include/zetcd_messages.h   types, numbers and calls for users
-    src/messages.h             types that only the library needs
-    src/messages.c             tables that the codec reads
+    include/zetcd_messages.h   public types, constants and functions
+    src/messages.h             types that are internal to the library
+    src/messages.c             tables used by the codec
 """
 
 from __future__ import annotations
@@ -17,7 +17,7 @@ from pathlib import Path
 HERE = Path(__file__).resolve().parents[1]
 SCHEMA = json.loads((HERE / "../../protocol/schema.json").read_text())
 MESSAGES, PROTOCOL = SCHEMA["messages"], SCHEMA["protocol"]
-#: The session and the streams are the library's business.
+#: Session and stream control messages, which the library handles internally.
 INTERNAL = {
     *("ClientHello", "Welcome", "ErrorBody", "GoAway", "WatchCredit"),
     *("WatchCancelRequest", "WatchProgressRequest", "WatchCloseRequest"),
@@ -44,7 +44,7 @@ FIELD = """#define FIELD(message, name, need, kind, shape, type) \\
         (const int[]){__VA_ARGS__, 0}}
 
 """
-#: The requests of the protocol as typed functions.
+#: The macro that defines a typed function for each request in the protocol.
 CALL = """/* zetcd_call_put and its like: zetcd_call with types. The response may be NULL; else free it. */
 #define ZETCD_CALL(name, tag) \\
     static inline int zetcd_call_##name(zetcd *client, const zetcd_##name##_request *request, \\
@@ -61,17 +61,17 @@ CALL = """/* zetcd_call_put and its like: zetcd_call with types. The response ma
 
 
 def snake(name: str) -> str:
-    """Return a name in C's way: PutTTLRequest → put_ttl_request."""
+    """Convert a name to snake case, for example PutTTLRequest → put_ttl_request."""
     return re.sub(r"(?<=[a-z0-9])(?=[A-Z])|(?<=[A-Z])(?=[A-Z][a-z])", "_", name).lower()
 
 
 def c_type(name: str) -> str:
-    """Return the C type of a message."""
+    """Return the C type name for a message."""
     return f"zetcd_{snake(name)}"
 
 
 def element(kind: object) -> tuple[str, str, str]:
-    """Return the C type, the kind and the reference to further types of one value."""
+    """Return the C type, the codec kind and the nested type reference for a single value."""
     if isinstance(kind, str):
         return SCALARS[kind], f"KIND_{kind.upper()}", "NULL"
     ((shape, inner),) = kind.items()
@@ -86,7 +86,7 @@ def element(kind: object) -> tuple[str, str, str]:
 
 
 def parts(kind: object) -> tuple[str, object]:
-    """Split an array or a value that may be nil from what is inside."""
+    """Split a schema type into its shape ("array", "nullable" or "one") and its element type."""
     if isinstance(kind, dict):
         ((shape, inner),) = kind.items()
         if shape in {"array", "nullable"}:
@@ -95,7 +95,7 @@ def parts(kind: object) -> tuple[str, object]:
 
 
 def comment(text: str, indent: str = "") -> str:
-    """Return a documentation comment."""
+    """Format text as a C documentation comment."""
     text = text.replace("`", "")
     if len(indent) + len(text) + 8 <= 100:
         return f"{indent}/** {text} */\n"
@@ -104,7 +104,7 @@ def comment(text: str, indent: str = "") -> str:
 
 
 def about(field: dict) -> str:
-    """Return what users read about a field."""
+    """Return the documentation text for a field."""
     text, (_, inner) = field["about"], parts(field["type"])
     if isinstance(inner, dict) and "enum" in inner:
         text += f" A zetcd_{snake(inner['enum'])}."
@@ -114,7 +114,7 @@ def about(field: dict) -> str:
 
 
 def struct(name: str) -> str:
-    """Return the C type of a message."""
+    """Return the C struct definition for a message."""
     fields = ""
     for field in MESSAGES[name]["fields"]:
         shape, inner = parts(field["type"])
@@ -129,7 +129,7 @@ def struct(name: str) -> str:
 
 
 def structs(names: list[str]) -> str:
-    """Return the types of messages, each behind those that it holds."""
+    """Return the messages' struct definitions, ordered so that each comes after the structs that it embeds."""
     forward = "".join(f"typedef struct {c_type(n)} {c_type(n)};\n" for n in names)
     done: list[str] = []
 
@@ -147,7 +147,7 @@ def structs(names: list[str]) -> str:
 
 
 def public_header() -> str:
-    """Return include/zetcd_messages.h."""
+    """Return the contents of include/zetcd_messages.h."""
     names = [name for name in MESSAGES if name not in INTERNAL]
     out = NOTE + "#ifndef ZETCD_MESSAGES_H\n#define ZETCD_MESSAGES_H\n\n"
     out += "/** Names a message where several are possible. */\nenum zetcd_tag {\n"
@@ -171,7 +171,7 @@ def public_header() -> str:
 
 
 def call(request: str, response: str) -> str:
-    """Return the function for one kind of request."""
+    """Return the definition of the typed call function for one request type."""
     name, answer = snake(request.removesuffix("Request")), snake(response.removesuffix("Response"))
     assert name == answer, "the macro makes both types from one name"
     return (
@@ -180,7 +180,7 @@ def call(request: str, response: str) -> str:
 
 
 def private_header() -> str:
-    """Return src/messages.h."""
+    """Return the contents of src/messages.h."""
     out = NOTE + '#ifndef MESSAGES_H\n#define MESSAGES_H\n\n#include "codec.h"\n\n'
     frames = "".join(f"    FRAME_{each['name']} = {each['type']},\n" for each in SCHEMA["frames"])
     retry = "".join(f"    RETRY_{k.upper()} = {v},\n" for k, v in PROTOCOL["retry_classes"].items())
@@ -200,7 +200,7 @@ def private_header() -> str:
 
 
 def table(name: str) -> str:
-    """Return the codec's table of one message."""
+    """Return the codec table for one message."""
     rows = ""
     for field in MESSAGES[name]["fields"]:
         shape, inner = parts(field["type"])
@@ -222,7 +222,7 @@ def table(name: str) -> str:
 
 
 def source() -> str:
-    """Return src/messages.c."""
+    """Return the contents of src/messages.c."""
     out = NOTE + '#include "messages.h"\n\n' + FIELD + "".join(map(table, MESSAGES))
     out += "const message_type *const message_types[] = {\n"
     out += "".join(f"    &type_{snake(name)},\n" for name in MESSAGES) + "    NULL,\n};\n\n"
@@ -237,7 +237,7 @@ def source() -> str:
 
 
 def main() -> int:
-    """Write the files, or say which differ."""
+    """Write the generated files or, with --check, report which of them are out of date."""
     files = {
         "include/zetcd_messages.h": public_header(),
         "src/messages.h": private_header(),

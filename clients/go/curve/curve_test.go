@@ -16,7 +16,7 @@ import (
 	"zetcd/internal/zmtp"
 )
 
-// member is the other side of RFC 26, for one connection.
+// member implements the server side of RFC 26 for a single connection.
 type member struct {
 	public, secret *Key
 	client         *Key // the client's own key, once it has proved that it has it
@@ -83,7 +83,7 @@ func listen(t *testing.T) net.Listener {
 	return listener
 }
 
-// shake connects a client with these keys to a member.
+// shake connects to a member and performs a handshake using the given client keys.
 func shake(t *testing.T, at net.Listener, keys *Keys, m *member) (near, far *zmtp.Conn, err error) {
 	t.Helper()
 	client, err := net.Dial("tcp", at.Addr().String())
@@ -150,7 +150,7 @@ func TestAMessageThatComesTwiceIsRefused(t *testing.T) {
 	}
 }
 
-// The pair is that of RFC 26's reference implementation.
+// This key pair comes from the RFC 26 reference implementation.
 const (
 	publicText = "Yne@$w-vo<fVvi]a<NY6T1ed:M$fCG*[IaLV{hID"
 	secretText = "D:)Q[IlAW!ahhC2ac:9*A}h:p?([4%wOTJ%JR%cs"

@@ -20,21 +20,22 @@ const (
 	shortNonce  = 8
 	longNonce   = 16
 
-	// Closed handshakes in a row that show a wrong key. A member that stops closes only one.
+	// failuresMin is the number of consecutive aborted handshakes after which the client assumes a key mismatch. A
+	// member that is shutting down aborts only one.
 	failuresMin = 3
 
-	// Flags that are encrypted with a message.
+	// Flags that are carried inside an encrypted message.
 	flagMore    = 1
 	flagCommand = 2
 )
 
 var errBroken = errors.New("the CURVE handshake is broken")
 
-// Name is what ZMTP calls this mechanism.
+// Name returns the ZMTP name of this security mechanism.
 func (k *Keys) Name() string { return "CURVE" }
 
-// Handshake agrees on the keys of one connection, as RFC 26 of ZeroMQ says. When the member closes it, the next
-// one at this address tries the next public key.
+// Handshake negotiates the keys for one connection, as specified in ZeroMQ RFC 26. If the member aborts the
+// handshake, the next connection to the same address tries the next public key.
 func (k *Keys) Handshake(conn *zmtp.Conn, address string, metadata []byte) (zmtp.Cipher, error) {
 	k.mu.Lock()
 	keys, tried := k.keyring, k.tried[address]
@@ -102,7 +103,7 @@ func (k keyring) handshake(conn *zmtp.Conn, server *Key, metadata []byte) (zmtp.
 	return c, err
 }
 
-// vouch proves that the key of this connection belongs to the owner of the client's own key.
+// vouch builds the proof that this connection's ephemeral key belongs to the holder of the client's long-term key.
 func (k keyring) vouch(public, server, peer *Key) ([]byte, error) {
 	long := make([]byte, longNonce)
 	if _, err := rand.Read(long); err != nil {
@@ -118,7 +119,8 @@ func nonce(prefix string, rest []byte) *[24]byte {
 	return &found
 }
 
-// cipher encrypts a connection. Nonces count up on both sides.
+// cipher encrypts and decrypts the traffic on one connection. Each direction uses an increasing counter as its
+// nonce.
 type cipher struct {
 	shared Key
 	sent   uint64
@@ -135,7 +137,8 @@ func (c *cipher) appendBox(dst []byte, prefix string, plain []byte, peer, secret
 	return box.Seal(append(dst, short...), plain, nonce(prefix, short), peer, secret)
 }
 
-// open decrypts a short nonce and a box. A nonce that does not grow was sent before.
+// open decrypts a box that is prefixed with a short nonce. If the nonce has not increased, the box is rejected as a
+// replay.
 func (c *cipher) open(prefix string, sealed []byte) ([]byte, error) {
 	if len(sealed) < shortNonce+box.Overhead {
 		return nil, errBroken

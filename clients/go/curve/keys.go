@@ -1,4 +1,4 @@
-// Package curve encrypts the connections of a zetcd client with CURVE, ZeroMQ's own encryption.
+// Package curve encrypts zetcd client connections with CURVE, ZeroMQ's built-in encryption mechanism.
 //
 //	keys, err := curve.Load("members.pub", "")
 //	client, err := zetcd.New(zetcd.Config{Endpoints: endpoints, Security: keys})
@@ -19,12 +19,12 @@ import (
 
 const keyBytes = 32
 
-// Key is a key of Curve25519.
+// Key is a Curve25519 key.
 type Key = [keyBytes]byte
 
-// Keys are the keys of one client. They implement zetcd.Security.
+// Keys holds the keys that one client uses. It implements zetcd.Security.
 type Keys struct {
-	// The files of [Load]; empty = there is none.
+	// Paths of the files passed to [Load], or empty if no file was given.
 	serversFile, secretFile string
 
 	mu sync.Mutex
@@ -32,20 +32,20 @@ type Keys struct {
 	tried map[string]attempts // by address
 }
 
-// keyring is what one handshake uses. Its keys are replaced, never changed.
+// keyring holds the keys used for a handshake. Keys may be replaced, but are never modified in place.
 type keyring struct {
 	servers        []*Key
 	public, secret *Key
 }
 
-// attempts is what happened at one address.
+// attempts tracks the failed handshakes with one address.
 type attempts struct {
 	position int // keys that did not fit
 	failures int // in a row
 }
 
-// New returns keys for members with one of these public keys. A nil secret makes a new pair: the members
-// that list their clients do not accept it.
+// New returns Keys for connecting to members that have any of the given public keys. If secret is nil, New generates
+// a key pair. Members that only allow listed clients will reject a generated key.
 func New(servers []Key, secret *Key) (*Keys, error) {
 	if len(servers) == 0 {
 		return nil, errors.New("curve: a public key of a member is needed")
@@ -59,7 +59,7 @@ func New(servers []Key, secret *Key) (*Keys, error) {
 	return k, err
 }
 
-// pair returns the keys that belong to a secret one, or new ones.
+// pair derives the key pair for secret, or generates a new pair if secret is nil.
 func pair(secret *Key) (*Key, *Key, error) {
 	var private *ecdh.PrivateKey
 	var err error
@@ -74,23 +74,23 @@ func pair(secret *Key) (*Key, *Key, error) {
 	return (*Key)(private.PublicKey().Bytes()), (*Key)(private.Bytes()), nil
 }
 
-// Load reads the files that "zetcd keys" makes: one with the members' public keys, and one with the client's
-// secret key. An empty name of the second one makes a new pair.
+// Load reads key files created by "zetcd keys". serversFile contains the members' public keys, and secretFile
+// contains the client's secret key. If secretFile is an empty string, Load generates a key pair.
 //
-// A client reads them again before each connection, so keys can change while a program runs.
+// The client rereads the files before each connection, so keys can be rotated while the program is running.
 func Load(serversFile, secretFile string) (*Keys, error) {
 	k, err := load(serversFile, secretFile)
 	if err != nil {
 		return nil, err
 	}
-	// The program may change its directory.
+	// Store absolute paths in case the program changes its working directory.
 	if k.serversFile, err = filepath.Abs(serversFile); err == nil && secretFile != "" {
 		k.secretFile, err = filepath.Abs(secretFile)
 	}
 	return k, err
 }
 
-// Reload reads the files of [Load] again. If that fails, the keys stay as they are.
+// Reload rereads the files that were passed to [Load]. On error, the keys are left unchanged.
 func (k *Keys) Reload() error {
 	if k.serversFile == "" {
 		return nil
@@ -120,7 +120,8 @@ func load(serversFile, secretFile string) (*Keys, error) {
 	return New(servers, &secrets[0])
 }
 
-// read returns the keys of one kind in a file. Its lines are KIND KEY NAME, and remarks that begin with #.
+// read returns all keys of the given kind from a file. Each line is either KIND KEY NAME or a comment starting with
+// #.
 func read(file, kind string) ([]Key, error) {
 	text, err := os.ReadFile(file)
 	if err != nil {
@@ -147,7 +148,7 @@ func read(file, kind string) ([]Key, error) {
 
 const z85 = "0123456789abcdefghijklmnopqrstuvwxyzABCDEFGHIJKLMNOPQRSTUVWXYZ.-:+=^!/*?&<>()[]{}@%$#"
 
-// Parse reads a key in Z85, as ZeroMQ writes keys: 40 characters.
+// Parse decodes a key from the 40-character Z85 format that ZeroMQ uses.
 func Parse(text string) (Key, error) {
 	var key Key
 	if len(text) != keyBytes/4*5 {

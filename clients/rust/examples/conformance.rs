@@ -1,4 +1,4 @@
-//! The driver of `protocol/conformance`: a command in each line of its input, an answer in each line of its output.
+//! The driver for `protocol/conformance`. It reads one command per input line and writes one result per output line.
 
 use serde_json::{Value, json};
 use std::collections::HashMap;
@@ -14,12 +14,12 @@ use zetcd::{Client, Error, Events, Lease, Lock, Options};
 
 type Result<T> = std::result::Result<T, Box<dyn std::error::Error + Send + Sync>>;
 
-/// The client of one dialogue.
+/// The client state for one conformance dialogue.
 struct Stage {
     client: Client,
     events: Mutex<Option<Events>>,
     lease: Mutex<Option<Lease>>,
-    /// By handle, the last one that was acquired.
+    /// The most recently acquired lock for each handle.
     locks: Mutex<HashMap<String, Arc<Lock>>>,
 }
 

@@ -1,7 +1,7 @@
-//! Makes the puts and gets that `python -m bench clients` measures.
+//! Generates the put and get load that `python -m bench clients` measures.
 //!
-//! It reads a spec as JSON from its standard input and writes a report, as bench/peers/loadgen does.
-//! All callers share one client. The first call that fails ends the program.
+//! Like bench/peers/loadgen, this program reads a JSON spec from standard input and writes a report. All callers
+//! share one client. The program exits as soon as any call fails.
 
 use serde_json::{Value, json};
 use std::sync::atomic::{AtomicU64, Ordering::Relaxed};
@@ -15,7 +15,7 @@ type Failure = Box<dyn std::error::Error + Send + Sync>;
 static ANSWERS: AtomicU64 = AtomicU64::new(0);
 
 unsafe extern "C" {
-    /// CPU time of all threads; in microseconds, says POSIX.
+    /// Returns the CPU time used by all threads. POSIX defines the unit as microseconds.
     safe fn clock() -> std::ffi::c_long;
 }
 
@@ -46,10 +46,10 @@ async fn measure(spec: &Value) -> Value {
     })
 }
 
-/// Makes the next call as soon as the last one is answered.
+/// Sends requests back to back, starting each one as soon as the previous one completes.
 async fn keep_calling(client: Client, spec: Value, caller: u64) -> Result<(), Failure> {
     let mut state = number(&spec, "seed") + caller;
-    // A linear congruential generator: its high bits are random enough to choose keys.
+    // This is a linear congruential generator, whose high bits are random enough for choosing keys.
     let mut below = |end: u64| {
         state = state.wrapping_mul(6_364_136_223_846_793_005).wrapping_add(1);
         (state >> 33) % end

@@ -1,4 +1,4 @@
-//! Calls: a request with its options, which is sent when it is awaited.
+//! Request builders that collect options and send the request when awaited.
 
 use crate::client::Client;
 use crate::error::Result;
@@ -14,7 +14,8 @@ use std::time::Duration;
 
 /// A request that is sent when it is awaited.
 ///
-/// If the future is dropped before it has its answer, a change may have happened. The client fences it.
+/// If the future is dropped before the response arrives, a write may already have been applied. The client fences
+/// such a write so that it cannot be applied later.
 #[derive(Clone)]
 #[must_use = "a call is only made when it is awaited"]
 pub struct Call<R> {
@@ -43,13 +44,13 @@ impl<R> Call<R> {
         Self { client, request, timeout: None }
     }
 
-    /// How long the call may take, with all its attempts.
+    /// Sets the time limit for the call, including all retries.
     pub fn timeout(mut self, timeout: Duration) -> Self {
         self.timeout = Some(timeout);
         self
     }
 
-    /// Changes any field of the request: `client.get("a").with(|range| range.min_mod_revision = 7)`.
+    /// Modifies any field of the request, as in `client.get("a").with(|range| range.min_mod_revision = 7)`.
     pub fn with(mut self, change: impl FnOnce(&mut R)) -> Self {
         change(&mut self.request);
         self
@@ -57,44 +58,44 @@ impl<R> Call<R> {
 }
 
 impl Call<RangeRequest> {
-    /// Reads every key that begins with the key; the empty one means all.
+    /// Treats the key as a prefix and reads all matching keys. An empty prefix matches every key.
     pub fn prefix(self) -> Self {
         self.with(|range| {
             (range.key, range.range_end) = prefix_range(std::mem::take(&mut range.key))
         })
     }
 
-    /// Reads the keys from the key on that are smaller than `end`.
+    /// Reads the range from the key up to, but not including, `end`.
     pub fn until(self, end: impl Into<Vec<u8>>) -> Self {
         self.with(|range| range.range_end = end.into())
     }
 
-    /// Reads so many keys at most.
+    /// Limits the number of keys returned.
     pub fn limit(self, keys: i64) -> Self {
         self.with(|range| range.limit = keys)
     }
 
-    /// Reads what was there at an earlier revision.
+    /// Reads the keys as they were at an earlier revision.
     pub fn at_revision(self, revision: i64) -> Self {
         self.with(|range| range.revision = revision)
     }
 
-    /// Sorts the keys.
+    /// Sorts the results by the given field and order.
     pub fn sort(self, target: SortTarget, order: SortOrder) -> Self {
         self.with(|range| (range.sort_target, range.sort_order) = (target, order))
     }
 
-    /// Takes what the member has, which may be old, without asking the others.
+    /// Reads from the member's local store without contacting the other members. The result may be stale.
     pub fn serializable(self) -> Self {
         self.with(|range| range.serializable = true)
     }
 
-    /// Leaves out the values.
+    /// Returns only the keys, without their values.
     pub fn keys_only(self) -> Self {
         self.with(|range| range.keys_only = true)
     }
 
-    /// Counts the keys only.
+    /// Returns only the number of matching keys.
     pub fn count_only(self) -> Self {
         self.with(|range| range.count_only = true)
     }
@@ -106,50 +107,50 @@ impl Call<PutRequest> {
         self.with(|put| put.lease = id)
     }
 
-    /// Returns what the key held before.
+    /// Includes the previous key-value pair in the response.
     pub fn prev_kv(self) -> Self {
         self.with(|put| put.prev_kv = true)
     }
 }
 
 impl Call<PutTTLRequest> {
-    /// Returns what the key held before.
+    /// Includes the previous key-value pair in the response.
     pub fn prev_kv(self) -> Self {
         self.with(|put| put.prev_kv = true)
     }
 }
 
 impl Call<DeleteRangeRequest> {
-    /// Deletes every key that begins with the key; the empty one means all.
+    /// Treats the key as a prefix and deletes all matching keys. An empty prefix matches every key.
     pub fn prefix(self) -> Self {
         self.with(|range| {
             (range.key, range.range_end) = prefix_range(std::mem::take(&mut range.key))
         })
     }
 
-    /// Deletes the keys from the key on that are smaller than `end`.
+    /// Deletes the range from the key up to, but not including, `end`.
     pub fn until(self, end: impl Into<Vec<u8>>) -> Self {
         self.with(|range| range.range_end = end.into())
     }
 
-    /// Returns what the keys held.
+    /// Includes the deleted key-value pairs in the response.
     pub fn prev_kv(self) -> Self {
         self.with(|range| range.prev_kv = true)
     }
 }
 
 impl Call<TxnRequest> {
-    /// Adds a condition; all must hold. See [`compare`](crate::compare).
+    /// Adds a condition. The transaction succeeds only if all conditions are true. See [`compare`](crate::compare).
     pub fn when(self, condition: Compare) -> Self {
         self.with(|txn| txn.compare.push(condition))
     }
 
-    /// Adds what is done if the conditions hold.
+    /// Adds an operation to run if all conditions are true.
     pub fn then(self, operation: impl Into<Operation>) -> Self {
         self.with(|txn| txn.success.push(operation.into()))
     }
 
-    /// Adds what is done if not.
+    /// Adds an operation to run if any condition is false.
     pub fn otherwise(self, operation: impl Into<Operation>) -> Self {
         self.with(|txn| txn.failure.push(operation.into()))
     }

@@ -1,7 +1,8 @@
-//! Lets one attempt at a time use the key of a lock, and deletes the key afterwards (protocol, 15.5).
+//! Ensures that only one attempt at a time uses a lock key, and deletes the key afterward (protocol section 15.5).
 //!
-//! Any request without an answer may be executed later. So a key is only deleted on the condition of its
-//! create revision, and the next attempt begins when such a deletion has been answered.
+//! A request that received no response may still be executed later. For this reason, deleting a key is always
+//! conditional on its create revision, and the next attempt does not start until the delete request has received a
+//! response.
 
 use crate::client::Client;
 use crate::compare::create_revision;
@@ -15,7 +16,7 @@ use tokio::sync::watch;
 use tokio::time::{sleep, timeout_at};
 
 const RETRY_PAUSE: Duration = Duration::from_millis(500);
-/// How often a key is checked that a late request may still create.
+/// How often to check for a key that a delayed request could still create.
 const CHECK_INTERVAL: Duration = Duration::from_secs(2);
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -27,11 +28,11 @@ enum Use {
 #[derive(Debug, Default)]
 struct Table {
     used: HashMap<Vec<u8>, Use>,
-    /// Keys for which a task runs `check_for_late_key`.
+    /// The keys for which a task is running `check_for_late_key`.
     checked: HashSet<Vec<u8>>,
 }
 
-/// The keys that the locks of one lease use.
+/// The keys in use by a lease's locks.
 #[derive(Debug, Default)]
 pub(crate) struct Claims(watch::Sender<Table>);
 
@@ -49,7 +50,7 @@ impl Claims {
     }
 }
 
-/// One key of a lease. It does not keep the lease alive.
+/// A handle to one of a lease's lock keys. The handle does not keep the lease alive.
 #[derive(Clone, Debug)]
 pub(crate) struct Claim {
     pub client: Client,
@@ -57,12 +58,12 @@ pub(crate) struct Claim {
     pub key: Vec<u8>,
 }
 
-/// How a clean-up has ended; `None` while it runs.
+/// The result of a cleanup, or `None` while the cleanup is in progress.
 #[derive(Debug)]
 pub(crate) struct CleanUp(watch::Receiver<Option<Result<()>>>);
 
 impl CleanUp {
-    /// Waits for it as long as a call may take.
+    /// Waits up to the call timeout for the cleanup to finish.
     pub async fn wait(&self, client: &Client) -> Result<()> {
         let mut outcome = self.0.clone();
         let outcome = timeout_at(client.deadline(None), outcome.wait_for(Option::is_some)).await;
@@ -77,7 +78,7 @@ impl CleanUp {
 }
 
 impl Claim {
-    /// Waits until the key is free, and takes it for an attempt.
+    /// Waits until the key is free, and then reserves it for a lock attempt.
     pub async fn take(&self) {
         let claims = &self.life.claims;
         let mut changes = claims.0.subscribe();
@@ -86,7 +87,8 @@ impl Claim {
         }
     }
 
-    /// Takes the key for an attempt unless another one has it. It waits for a clean-up only.
+    /// Reserves the key for a lock attempt unless another attempt is using it. Waits only if a cleanup is in
+    /// progress.
     pub async fn try_take(&self) -> bool {
         let claims = &self.life.claims;
         let mut changes = claims.0.subscribe();
@@ -99,14 +101,15 @@ impl Claim {
         true
     }
 
-    /// Ends an attempt that has certainly written nothing.
+    /// Frees the key after an attempt that is known not to have written anything.
     pub fn free(&self) {
         self.life.claims.free(&self.key);
     }
 
-    /// Ends an attempt, and deletes its key in the background.
+    /// Ends a lock attempt and deletes its key in the background.
     ///
-    /// `revision` is the key's create revision, if known. `may_come_late`: a request that creates it had no answer.
+    /// `revision` is the key's create revision, if known. `may_come_late` indicates that a request to create the key
+    /// received no response.
     pub fn clean_up(&self, revision: Option<i64>, may_come_late: bool) -> CleanUp {
         self.life.claims.0.send_modify(|table| {
             table.used.insert(self.key.clone(), Use::CleanUp);
@@ -117,7 +120,7 @@ impl Claim {
             let result = claim.delete_while_alive(revision).await;
             claim.free();
             sender.send_replace(Some(result));
-            // The clean-up has waited for the fence, so it is known by now whether there was one.
+            // The cleanup waited for any pending fence, so we now know whether the write was fenced.
             if may_come_late && claim.client.guarantee.has_unfenced_write() {
                 claim.check_for_late_key().await;
             }
@@ -125,7 +128,8 @@ impl Claim {
         CleanUp(outcome)
     }
 
-    /// Repeats the clean-up between attempts while the lease lives, unless another task does.
+    /// Periodically repeats the cleanup between lock attempts for as long as the lease is alive. Returns immediately
+    /// if another task is already doing this.
     async fn check_for_late_key(&self) {
         let claims = &self.life.claims;
         let mut continues =
@@ -155,7 +159,8 @@ impl Claim {
         Ok(())
     }
 
-    /// Keeps the revision that it finds: once a deletion was sent, only its answer ends the clean-up.
+    /// Deletes the key, first looking up its create revision if necessary. The revision is saved for retries,
+    /// because once a delete request has been sent, the cleanup must wait for a response to it.
     async fn delete(&self, revision: &mut Option<i64>) -> Result<()> {
         if revision.is_none() {
             let found = self.client.get(self.key.clone()).await?;

@@ -1,4 +1,4 @@
-//! The client as its users see it, and the task that serves its session.
+//! The public client API, and the background task that drives the client's session.
 
 use crate::call::Call;
 use crate::error::{Error, Result, Retry};
@@ -18,16 +18,17 @@ use tokio::sync::{OwnedSemaphorePermit, Semaphore, mpsc, oneshot};
 use tokio::task::yield_now;
 use tokio::time::{Instant, sleep_until, timeout, timeout_at};
 
-/// Commands that are taken at once before the socket has its turn again.
+/// The maximum number of commands to process before polling the socket again.
 const COMMANDS_PER_TURN: usize = 256;
-/// How long a client that is closed goes on to send what it has to send.
+/// How long a closed client keeps trying to flush its unsent frames.
 const FAREWELL: Duration = Duration::from_secs(1);
 const FAR: Duration = Duration::from_secs(86_400);
 
-/// What handles ask of the task. Their number is bounded: by the calls that may be unanswered, and by what is read.
+/// A command sent from a client handle to the background task. The number of queued commands is bounded by the limit
+/// on outstanding calls and by the number of watch responses read.
 pub(crate) enum Command {
     Exchange(Exchange),
-    /// Somebody does not wait for a call any more.
+    /// A caller has stopped waiting for a response.
     Reap,
     Watch(u64, Box<Stream>),
     Consume {
@@ -42,7 +43,7 @@ pub(crate) enum Command {
     Close,
 }
 
-/// A client of a cluster. Clones share its connection, and the last one closes it.
+/// A client for a zetcd cluster. All clones share one connection, which is closed when the last clone is dropped.
 #[derive(Clone, Debug)]
 pub struct Client {
     pub(crate) commands: mpsc::UnboundedSender<Command>,
@@ -54,18 +55,18 @@ pub struct Client {
 }
 
 impl Client {
-    /// Makes a client for these members; see [`Options::new`]. It connects with the first call.
+    /// Creates a client for the given member endpoints (see [`Options::new`]). The client connects on first use.
     ///
     /// # Errors
-    /// An endpoint cannot be read, or there is no tokio runtime.
+    /// Fails if an endpoint cannot be parsed or there is no tokio runtime.
     pub fn new(endpoints: impl IntoIterator<Item = impl AsRef<str>>) -> Result<Self> {
         Self::with(Options::new(endpoints)?)
     }
 
-    /// Makes a client with these options.
+    /// Creates a client with the given options.
     ///
     /// # Errors
-    /// There is no tokio runtime.
+    /// Fails if there is no tokio runtime.
     pub fn with(options: Options) -> Result<Self> {
         let runtime = Handle::try_current();
         let runtime = runtime.map_err(|_| Error::invalid("a client needs a tokio runtime"))?;
@@ -83,7 +84,7 @@ impl Client {
         Ok(client)
     }
 
-    /// Reads a key. Options follow: `client.get("a").serializable().await`.
+    /// Reads a key. Options can be chained, as in `client.get("a").serializable().await`.
     pub fn get(&self, key: impl Into<Vec<u8>>) -> Call<RangeRequest> {
         self.call(RangeRequest::new(key))
     }
@@ -93,7 +94,7 @@ impl Client {
         self.call(PutRequest::new(key, value))
     }
 
-    /// Writes a key that ends after `ttl`, unless it is written again.
+    /// Writes a key that expires after `ttl` unless it is written again.
     pub fn put_for(
         &self,
         ttl: Duration,
@@ -109,38 +110,39 @@ impl Client {
         self.call(DeleteRangeRequest::new(key))
     }
 
-    /// Begins a transaction: `client.txn().when(…).then(…).otherwise(…).await`.
+    /// Starts building a transaction, as in `client.txn().when(…).then(…).otherwise(…).await`.
     pub fn txn(&self) -> Call<TxnRequest> {
         self.call(TxnRequest::default())
     }
 
-    /// Watches a key, from now on if nothing else is said.
+    /// Watches a key. By default, the watch reports only future changes.
     pub fn watch(&self, key: impl Into<Vec<u8>>) -> OpenWatch {
         OpenWatch::new(self.clone(), key.into())
     }
 
-    /// Asks the member that serves this client how it is. It answers without a leader too.
+    /// Requests the status of the member that this client is connected to. This works even if there is no leader.
     pub fn status(&self) -> Call<StatusRequest> {
         self.call(StatusRequest {})
     }
 
-    /// Prepares any request of the protocol.
+    /// Prepares a call for an arbitrary protocol request.
     pub fn call<R: Request>(&self, request: R) -> Call<R> {
         Call::new(self.clone(), request)
     }
 
-    /// Whether a write whose outcome is unknown is fenced: it has happened before the next read or write of this
-    /// client, or it never will. False before the first call, and while a member runs a version before 0.3.0.
+    /// Returns whether writes with an unknown outcome are fenced. A fenced write is either applied before this
+    /// client's next read or write, or never applied at all. Returns false before the client's first request, and
+    /// while a member is running a version older than 0.3.0.
     pub fn has_fence(&self) -> bool {
         self.guarantee.has_fence()
     }
 
-    /// Goes on with another member, unless a change waits for its answer. Watches resume there.
+    /// Switches to another member, unless a write is in flight. Watches resume on the new member.
     pub fn change_member(&self) {
         let _ = self.commands.send(Command::ChangeMember);
     }
 
-    /// Ends the connection for every clone. Calls and watches that go on then fail.
+    /// Closes the connection for all clones. Any calls and watches that are still active will fail.
     pub fn close(&self) {
         let _ = self.commands.send(Command::Close);
     }
@@ -166,7 +168,8 @@ impl Client {
         self.exchange(request, deadline, Some(place)).await
     }
 
-    /// Makes a call. Without a place among the `calls_max`, it does not wait for other calls.
+    /// Sends a request and waits for the response. A call made without a permit bypasses the `calls_max` limit, so
+    /// it does not wait for other calls.
     pub(crate) async fn exchange<R: Request>(
         &self,
         request: R,
@@ -187,14 +190,14 @@ impl Client {
                 let response = R::Response::try_from(message?);
                 response.map_err(|_| Error::bad_answer(is_repeatable))
             }
-            // The runtime of the session has ended, whatever it had sent.
+            // The session's runtime has shut down, and the request may or may not have been sent.
             Err(_) if is_repeatable => Err(Error::closed()),
             Err(_) => Err(Error::closed().with_retry(Retry::Ambiguous)),
         }
     }
 }
 
-/// Says so when somebody does not wait any more.
+/// A drop guard that notifies the background task when the caller stops waiting for a response.
 struct Waiting {
     answer: oneshot::Receiver<Result<Message>>,
     commands: mpsc::UnboundedSender<Command>,
@@ -218,13 +221,13 @@ impl Drop for Waiting {
     }
 }
 
-/// Rounds up: nothing may end earlier than it was asked to.
+/// Converts a duration to seconds, rounding up so that nothing expires earlier than requested.
 pub(crate) fn whole_seconds(time: Duration) -> i64 {
     let seconds = time.as_secs() + u64::from(time.subsec_nanos() > 0);
     i64::try_from(seconds).unwrap_or(i64::MAX)
 }
 
-/// Serves the session of a client until nobody has a handle of it any more.
+/// Drives a client's session until all handles to the client have been dropped.
 async fn serve(
     mut session: Session,
     mut link: Link,
@@ -239,7 +242,8 @@ async fn serve(
         let wake_at = session.wake_at().unwrap_or_else(|| Instant::now() + FAR);
         let mut first = None;
         tokio::select! {
-            // Answers come first: they may say what a timer would otherwise give up.
+            // Process responses before timers, so that a call does not time out when its response has already
+            // arrived.
             biased;
             ready = link.ready() => match ready {
                 Ok(()) => link.serve(&mut session, Instant::now()),
@@ -254,7 +258,7 @@ async fn serve(
         link.share_thread().await;
         let now = Instant::now();
         if session.has_overslept(now) {
-            // What has arrived meanwhile still counts.
+            // First process any frames that arrived during the pause.
             yield_now().await;
             link.serve(&mut session, now);
         }
@@ -266,7 +270,8 @@ async fn serve(
             });
             match next {
                 Some(Command::Close) => is_closed = true,
-                // A call can be younger than this turn. An older time would lengthen its deadline.
+                // Read the clock again, because the call may have been created after this iteration began. A stale
+                // time would extend its deadline.
                 Some(command) => obey(&mut session, command, Instant::now()),
                 None => break,
             }

@@ -1,23 +1,25 @@
-//! Bodies of frames: MessagePack arrays, read without trust in any length that they claim.
+//! Encodes and decodes frame bodies, which are MessagePack arrays. The decoder does not trust any length in the
+//! input.
 
 use rmp::{Marker, decode, encode};
 
-/// Transactions within transactions, which are the only nesting without an end of its own.
-/// A member sends at most 64 of them, and one more response inside.
+/// The nesting limit for transactions, which are the only recursive messages. A member sends at most 64 levels of
+/// transactions, plus one level for the innermost response.
 const DEPTH_MAX: u32 = 100;
 
-/// A body that is not what it should be.
+/// The error returned for a malformed frame body.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct BadBody(pub &'static str);
 
 pub(crate) type Result<T> = std::result::Result<T, BadBody>;
 
-/// What a condition of a transaction compares with: bytes for a value, a number for everything else.
+/// The right-hand side of a transaction condition. It is a byte string when comparing a key's value, and a number
+/// otherwise.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Operand {
-    /// A version, a revision or a lease.
+    /// A version, revision or lease id.
     Number(i64),
-    /// A value.
+    /// A key's value.
     Bytes(Vec<u8>),
 }
 
@@ -27,21 +29,21 @@ impl Default for Operand {
     }
 }
 
-/// A value that has a place in a body.
+/// A value that can be encoded in a frame body.
 pub trait Wire: Sized {
     fn write(&self, out: &mut Vec<u8>);
     fn read(reader: &mut Reader<'_>) -> Result<Self>;
 }
 
-/// The fields of a message, which are the elements of one array.
+/// A message whose fields are encoded as the elements of an array.
 pub trait Fields: Sized {
     const COUNT: usize;
     fn write_fields(&self, out: &mut Vec<u8>);
-    /// Reads an array's remaining `count` elements; those of later versions are skipped.
+    /// Reads the remaining `count` elements of an array, skipping any fields that were added in later versions.
     fn read_fields(reader: &mut Reader<'_>, count: usize) -> Result<Self>;
 }
 
-/// What is left of a body.
+/// A cursor over the unread part of a frame body.
 pub struct Reader<'a> {
     rest: &'a [u8],
     depth: u32,
@@ -52,7 +54,7 @@ impl<'a> Reader<'a> {
         Self { rest: body, depth: 0 }
     }
 
-    /// Fails if something is left.
+    /// Fails if any unread bytes remain.
     pub fn finish(&self) -> Result<()> {
         if self.rest.is_empty() {
             return Ok(());
@@ -78,7 +80,7 @@ impl<'a> Reader<'a> {
         Ok(taken)
     }
 
-    /// Reads with a function of rmp; `problem` says what is wrong if that fails.
+    /// Decodes a value with an rmp function, using `problem` as the error message on failure.
     fn decode<T, E>(
         &mut self,
         read: impl FnOnce(&mut &'a [u8]) -> std::result::Result<T, E>,
@@ -87,7 +89,7 @@ impl<'a> Reader<'a> {
         read(&mut self.rest).map_err(|_| BadBody(problem))
     }
 
-    /// The length of an array that begins here.
+    /// Reads an array header and returns the array's length.
     pub fn array(&mut self) -> Result<usize> {
         Ok(self.decode(decode::read_array_len, "no array where one should be")? as usize)
     }
@@ -102,8 +104,8 @@ impl<'a> Reader<'a> {
         self.take(length as usize)
     }
 
-    /// Skips values of any kind and depth, without a call for each level.
-    /// rmp's `MessageLen` cannot do it: it panics at an extension.
+    /// Skips values of any type and nesting depth without recursion. We cannot use rmp's `MessageLen` for this,
+    /// because it panics on extension types.
     pub fn skip(&mut self, count: usize) -> Result<()> {
         let mut left = count;
         while left > 0 {
@@ -112,7 +114,7 @@ impl<'a> Reader<'a> {
         Ok(())
     }
 
-    /// Skips one value but not its elements; returns how many it has.
+    /// Skips one value. For an array or map, skips only the header and returns the number of nested values.
     fn skip_head(&mut self) -> Result<usize> {
         use Marker::*;
         const BROKEN: &str = "no MessagePack";
@@ -137,7 +139,7 @@ impl<'a> Reader<'a> {
         Ok(0)
     }
 
-    /// Reads what may hold others of its kind.
+    /// Reads a value that may be recursive, enforcing the nesting limit.
     pub fn nested<T>(&mut self, read: impl FnOnce(&mut Self) -> Result<T>) -> Result<T> {
         if self.depth == DEPTH_MAX {
             return Err(BadBody("it is nested too deep"));
@@ -149,12 +151,12 @@ impl<'a> Reader<'a> {
     }
 }
 
-/// Checks a write to a vector, which cannot fail.
+/// Unwraps the result of writing to a vector, an operation that cannot fail.
 fn written<T, E: std::fmt::Debug>(result: std::result::Result<T, E>) {
     result.expect("a vector takes every byte");
 }
 
-/// Writes the header of an array.
+/// Writes an array header.
 pub fn write_array(count: usize, out: &mut Vec<u8>) {
     written(encode::write_array_len(out, count as u32));
 }
@@ -220,7 +222,7 @@ impl<T: Wire> Wire for Vec<T> {
 
     fn read(reader: &mut Reader<'_>) -> Result<Self> {
         let count = reader.array()?;
-        // It grows by what is there, not by what is claimed.
+        // Do not preallocate, because the declared length cannot be trusted.
         let mut values = Vec::new();
         for _ in 0..count {
             values.push(T::read(reader)?);

@@ -1,4 +1,4 @@
-//! Conditions of transactions.
+//! Transaction conditions.
 //!
 //! ```
 //! use zetcd::compare::{value, version};
@@ -12,7 +12,7 @@ use crate::messages::{Compare, CompareResult, CompareTarget};
 use crate::request::prefix_range;
 use std::marker::PhantomData;
 
-/// What a condition looks at: a number, or bytes.
+/// The field that a condition tests, which is either a number or a byte string.
 #[derive(Clone, Debug)]
 #[must_use]
 pub struct Target<T> {
@@ -20,27 +20,27 @@ pub struct Target<T> {
     operand: PhantomData<T>,
 }
 
-/// The value of a key. No condition on the value of a missing key holds.
+/// Selects the key's value. If the key does not exist, any condition on its value is false.
 pub fn value(key: impl Into<Vec<u8>>) -> Target<Vec<u8>> {
     Target::new(CompareTarget::Value, key)
 }
 
-/// The number of puts since a key was created; 0 if there is no such key.
+/// Selects the key's version, which is the number of puts since its creation, or 0 if it does not exist.
 pub fn version(key: impl Into<Vec<u8>>) -> Target<i64> {
     Target::new(CompareTarget::Version, key)
 }
 
-/// The revision at which a key was created; 0 if there is no such key.
+/// Selects the revision at which the key was created. The revision is 0 if the key does not exist.
 pub fn create_revision(key: impl Into<Vec<u8>>) -> Target<i64> {
     Target::new(CompareTarget::Create, key)
 }
 
-/// The revision at which a key was last put; 0 if there is no such key.
+/// Selects the revision at which the key was last modified. The revision is 0 if the key does not exist.
 pub fn mod_revision(key: impl Into<Vec<u8>>) -> Target<i64> {
     Target::new(CompareTarget::Mod, key)
 }
 
-/// The lease of a key; 0 if it has none.
+/// Selects the id of the key's lease. The id is 0 if the key has no lease.
 pub fn lease(key: impl Into<Vec<u8>>) -> Target<i64> {
     Target::new(CompareTarget::Lease, key)
 }
@@ -51,7 +51,7 @@ impl<T: Into<Operand>> Target<T> {
         Self { compare, operand: PhantomData }
     }
 
-    /// Looks at every key that begins with the key.
+    /// Treats the key as a prefix and applies the condition to all matching keys.
     pub fn prefix(mut self) -> Self {
         (self.compare.key, self.compare.range_end) = prefix_range(self.compare.key);
         self
@@ -61,22 +61,22 @@ impl<T: Into<Operand>> Target<T> {
         Compare { result, operand: operand.into(), ..self.compare }
     }
 
-    /// Holds if it is equal.
+    /// Returns a condition that is true if the field is equal to the operand.
     pub fn equals(self, operand: impl Into<T>) -> Compare {
         self.is(CompareResult::Equal, operand.into())
     }
 
-    /// Holds if it is not equal.
+    /// Returns a condition that is true if the field is not equal to the operand.
     pub fn differs_from(self, operand: impl Into<T>) -> Compare {
         self.is(CompareResult::NotEqual, operand.into())
     }
 
-    /// Holds if it is greater.
+    /// Returns a condition that is true if the field is greater than the operand.
     pub fn exceeds(self, operand: impl Into<T>) -> Compare {
         self.is(CompareResult::Greater, operand.into())
     }
 
-    /// Holds if it is less.
+    /// Returns a condition that is true if the field is less than the operand.
     pub fn is_below(self, operand: impl Into<T>) -> Compare {
         self.is(CompareResult::Less, operand.into())
     }

@@ -1,4 +1,4 @@
-//! Encrypted connections: the client's side of ZeroMQ's CURVE (RFC 26), and its keys.
+//! The client side of ZeroMQ's CURVE encryption mechanism (RFC 26), including key handling.
 
 use crate::error::{Error, Result};
 use crate::zmtp::{Broken, Mechanism, metadata};
@@ -9,15 +9,15 @@ use std::fmt;
 const DIGITS: &[u8; 85] =
     b"0123456789abcdefghijklmnopqrstuvwxyzABCDEFGHIJKLMNOPQRSTUVWXYZ.-:+=^!/*?&<>()[]{}@%$#";
 
-/// A key of 32 bytes, written in Z85 (RFC 32) as the files of `zetcd keys` have it.
+/// A 32-byte key. Files created by `zetcd keys` store keys in the Z85 encoding (RFC 32).
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub struct Key([u8; 32]);
 
 impl Key {
-    /// Reads 40 characters of Z85.
+    /// Parses a key from a 40-character Z85 string.
     ///
     /// # Errors
-    /// The text is no key.
+    /// Fails if the string is not a valid key.
     pub fn parse(text: &str) -> Result<Self> {
         let invalid = || Error::invalid("a key has 40 characters of Z85");
         let text = text.trim().as_bytes();
@@ -37,18 +37,19 @@ impl Key {
         Ok(Self(key))
     }
 
-    /// Reads every public key of a file that `zetcd keys` made, or of several put together.
+    /// Parses all public keys from the contents of a file created by `zetcd keys`. Several such files may be
+    /// concatenated.
     ///
     /// # Errors
-    /// There is none, or a line cannot be read.
+    /// Fails if there are no public keys or a line cannot be parsed.
     pub fn public_keys(file: &str) -> Result<Vec<Self>> {
         Self::keys(file, "curve-public")
     }
 
-    /// Reads the secret key of a file that `zetcd keys` made.
+    /// Parses the secret key from the contents of a file created by `zetcd keys`.
     ///
     /// # Errors
-    /// There is none, or a line cannot be read.
+    /// Fails if there is no secret key or a line cannot be parsed.
     pub fn secret_key(file: &str) -> Result<Self> {
         Self::keys(file, "curve-secret").map(|keys| keys[0])
     }
@@ -74,22 +75,24 @@ impl fmt::Debug for Key {
     }
 }
 
-/// One connection's side of the handshake, and its messages afterwards.
+/// Performs the client side of the handshake for one connection, and then encrypts and decrypts its messages.
 pub struct Curve {
     server: PublicKey,
     own: SecretKey,
     transient: SecretKey,
-    /// What both sides share: at first with the member's key, then with that of the connection.
+    /// The shared secret. It is derived from the member's long-term key at first, and later from the member's
+    /// per-connection key.
     shared: SalsaBox,
     is_welcomed: bool,
-    /// Counts up in all that the client sends; none may be used twice.
+    /// The nonce counter, incremented for everything that the client sends. A nonce must never be reused.
     sent: u64,
-    /// Of the last thing that the server sent.
+    /// The latest nonce received from the server.
     received: u64,
 }
 
 impl Curve {
-    /// Speaks to the member whose public key is `server`; without a key of its own, the client makes one.
+    /// Prepares a handshake with the member whose public key is `server`. A client key is generated if none is
+    /// given.
     pub fn new(server: Key, own: Option<Key>) -> Self {
         let server = PublicKey::from(server.0);
         let own = own.map_or_else(|| SecretKey::generate(&mut OsRng), |key| SecretKey::from(key.0));
@@ -98,7 +101,7 @@ impl Curve {
         Self { server, own, transient, shared, is_welcomed: false, sent: 0, received: 0 }
     }
 
-    /// Encrypts with the next short nonce; returns the nonce and what it protects.
+    /// Encrypts data with the next short nonce, and returns the nonce followed by the ciphertext.
     fn encrypt(&mut self, prefix: &[u8; 16], plain: &[u8]) -> Vec<u8> {
         self.sent += 1;
         let short = self.sent.to_be_bytes();
@@ -122,7 +125,8 @@ impl Curve {
         unseal(&self.shared, &nonce(prefix, short), sealed)
     }
 
-    /// Takes the key of the connection and the cookie; proves who the client is.
+    /// Extracts the server's per-connection key and cookie, and builds the INITIATE command that proves the client's
+    /// identity.
     fn initiate(&mut self, welcome: &[u8]) -> std::result::Result<Vec<u8>, Broken> {
         let Some((long, sealed)) = welcome.split_first_chunk::<16>() else {
             return Err(UNREADABLE);
@@ -211,7 +215,7 @@ fn unseal(
 mod tests {
     use super::*;
 
-    /// The key is an example of ZeroMQ's manual.
+    /// The key is taken from an example in the ZeroMQ manual.
     #[test]
     fn keys_are_read_from_files() {
         let text = "JTKVSB%%)wK0E.X)V>+}o?pNmC{O&4W4b!Ni{Lh6";

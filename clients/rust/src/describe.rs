@@ -1,6 +1,7 @@
-//! The language in which `messages.rs` describes the protocol: each macro makes types and how they are read and written.
+//! The macros that `messages.rs` uses to describe the protocol. Each macro generates types along with their encoding
+//! and decoding logic.
 
-/// A struct whose fields are the elements of an array; a field without a default must be there.
+/// Defines a struct whose fields are encoded as array elements. Fields without a default are required.
 macro_rules! fields {
     ($(#[$meta:meta])* $name:ident { $($(#[$about:meta])* $field:ident: $type:ty $(= $default:expr)?,)* }) => {
         $(#[$meta])*
@@ -57,7 +58,7 @@ macro_rules! missing {
     };
 }
 
-/// Messages that are only parts of others.
+/// Defines messages that appear only inside other messages.
 macro_rules! parts {
     ($($(#[$meta:meta])* $name:ident $fields:tt)*) => { $(
         crate::describe::fields! { $(#[$meta])* $name $fields }
@@ -76,7 +77,7 @@ macro_rules! parts {
     )* };
 }
 
-/// Messages with a tag, and `Message`, which is any of them.
+/// Defines the tagged messages, and the `Message` enum that has a variant for each of them.
 macro_rules! messages {
     ($($(#[$meta:meta])* $name:ident = $tag:literal $fields:tt)*) => {
         $(crate::describe::fields! { $(#[$meta])* $name $fields })*
@@ -87,7 +88,7 @@ macro_rules! messages {
     };
 }
 
-/// One of several messages with tags.
+/// Defines an enum whose variants are tagged messages.
 macro_rules! one_of {
     ($(#[$meta:meta])* $name:ident { $($variant:ident = $tag:literal,)* }) => {
         $(#[$meta])*
@@ -136,7 +137,7 @@ macro_rules! one_of {
     };
 }
 
-/// An enumeration that keeps numbers of later versions.
+/// Defines an enum that preserves unknown values from later protocol versions.
 macro_rules! enumeration {
     ($(#[$meta:meta])* $name:ident { $($variant:ident = $number:literal,)* }) => {
         $(#[$meta])*
@@ -145,7 +146,7 @@ macro_rules! enumeration {
         #[non_exhaustive]
         pub enum $name {
             $($variant,)*
-            /// A number that this version does not know.
+            /// A value that this client version does not recognize.
             Other(i64),
         }
 
@@ -185,11 +186,11 @@ macro_rules! enumeration {
     };
 }
 
-/// What answers a request, and whether it may be sent again when nobody knows what became of it.
+/// Declares each request's response type, and whether the request can be resent when its outcome is unknown.
 macro_rules! requests {
     ($($request:ident => $response:ident, $is_repeatable:expr;)*) => {
         impl Message {
-            /// Returns the test whether a message answers this request.
+            /// Returns a predicate that checks whether a message has the correct response type for this request.
             pub(crate) fn answer_test(&self) -> fn(&Self) -> bool {
                 match self {
                     $(Self::$request(_) => |answer| matches!(answer, Self::$response(_)),)*

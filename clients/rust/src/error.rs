@@ -1,4 +1,5 @@
-//! Errors: what went wrong, whether a change may have happened, and whether to try again.
+//! Error types that describe what went wrong, whether a write may have been applied, and whether the call can be
+//! retried.
 
 use crate::codec::BadBody;
 use crate::messages::{ErrorBody, Reason, WatchResponse};
@@ -7,71 +8,73 @@ use std::fmt;
 /// The result of a call.
 pub type Result<T, E = Error> = std::result::Result<T, E>;
 
-/// Why a call failed. Two questions are always answered: [`Error::may_have_happened`] and [`Error::can_retry`].
+/// The error returned by a failed call. Use [`Error::may_have_happened`] and [`Error::can_retry`] to decide how to
+/// handle it.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Error {
     kind: ErrorKind,
     retry: Retry,
-    /// gRPC status code, 0 if the error is not from a member.
+    /// The gRPC status code, or 0 if the error did not come from a member.
     code: i64,
     text: String,
     detail: String,
     connect_failure: Option<ConnectFailure>,
 }
 
-/// A mistake in the options that keeps a client from connecting.
+/// A configuration error that prevents the client from connecting.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub enum ConnectFailure {
-    /// The port does not speak the native protocol.
+    /// The server on this port does not speak the native protocol.
     WrongPort,
-    /// Only one side encrypts, or one side does not know the key of the other.
+    /// Encryption is enabled on only one side, or one side does not recognize the other's key.
     KeysRefused,
 }
 
-/// What went wrong.
+/// The category of an error.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub enum ErrorKind {
-    /// A member refused the request, in etcd's words where etcd has the error.
+    /// A member rejected the request. If etcd has an equivalent error, the message is the same as etcd's.
     Refused(Reason),
-    /// A watch needs history that is gone. A new one can start at the revision `oldest`.
+    /// Revisions that a watch still needs have been compacted. A new watch can start at revision `oldest`.
     Compacted {
-        /// The first revision that can still be watched.
+        /// The earliest revision that can still be watched.
         oldest: i64,
     },
     /// No member could be reached, or the connection was lost.
     Disconnected,
-    /// There was no answer before the deadline.
+    /// No response arrived before the deadline.
     TimedOut,
-    /// A lease has ended, and with it what stood on it.
+    /// A lease has expired or been revoked, so everything that depended on it has been lost.
     LeaseLost,
-    /// A member said something that this protocol does not have.
+    /// A member sent a response that violates the protocol.
     BadAnswer,
-    /// The client was given something that cannot be used.
+    /// An invalid argument was passed to the client.
     InvalidArgument,
-    /// The client was closed, or its runtime has ended.
+    /// The client was closed, or its runtime has shut down.
     Closed,
 }
 
-/// What may be done after an error.
+/// Indicates whether a failed call can be retried.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Retry {
-    /// Nothing was changed. The same call may be made again.
+    /// The call had no effect and is safe to retry.
     Safe,
-    /// The change may have happened. Read before you make the call again; see [`Client::has_fence`](crate::Client::has_fence).
+    /// The write may have been applied, so read the current state before retrying. See
+    /// [`Client::has_fence`](crate::Client::has_fence).
     Ambiguous,
-    /// Nothing was changed, and the same call will fail again until something else changes.
+    /// The call had no effect, and retrying it will fail until the cause is resolved.
     Never,
 }
 
 impl Error {
-    /// What went wrong.
+    /// Returns the category of this error.
     pub fn kind(&self) -> ErrorKind {
         self.kind
     }
 
-    /// Why a member refused the request; `None` if none did.
+    /// Returns the reason a member rejected the request, or `None` if the error is not a rejection.
     pub fn reason(&self) -> Option<Reason> {
         match self.kind {
             ErrorKind::Refused(reason) => Some(reason),
@@ -80,32 +83,32 @@ impl Error {
         }
     }
 
-    /// Why no member could be reached, if the endpoints or the keys are the cause.
+    /// Returns the reason no member could be reached, if the failure was caused by incorrect endpoints or keys.
     pub fn connect_failure(&self) -> Option<ConnectFailure> {
         self.connect_failure
     }
 
-    /// Whether history is gone that was still needed.
+    /// Returns whether a required revision has been compacted.
     pub(crate) fn is_compacted(&self) -> bool {
         self.reason() == Some(Reason::Compacted)
     }
 
-    /// What may be done now.
+    /// Returns the retry class, which indicates whether the call can be retried.
     pub fn retry(&self) -> Retry {
         self.retry
     }
 
-    /// Whether the change that was asked for may have happened, or may still happen.
+    /// Returns whether the requested write may have been applied or could still be applied.
     pub fn may_have_happened(&self) -> bool {
         self.retry == Retry::Ambiguous
     }
 
-    /// Whether the same call may be made again, and has a chance.
+    /// Returns whether the call is safe to retry and could succeed.
     pub fn can_retry(&self) -> bool {
         self.retry == Retry::Safe
     }
 
-    /// gRPC status code that etcd has for this error; 0 if it does not come from a member.
+    /// Returns the gRPC status code that etcd uses for this error, or 0 if the error did not come from a member.
     pub fn grpc_code(&self) -> i64 {
         self.code
     }
@@ -131,7 +134,7 @@ impl Error {
         Self::new(ErrorKind::LeaseLost, Retry::Never, "the lease has ended")
     }
 
-    /// A member has answered with another message than the one that belongs there.
+    /// Creates the error for a response whose type does not match the request.
     pub(crate) fn bad_answer(is_repeatable: bool) -> Self {
         let retry = if is_repeatable { Retry::Safe } else { Retry::Ambiguous };
         Self::new(ErrorKind::BadAnswer, retry, "the answer belongs to another request")
@@ -145,7 +148,7 @@ impl Error {
         Self::new(ErrorKind::Refused(reason), Retry::Never, reason.text())
     }
 
-    /// The same error of a change that was sent, and of which nothing more is known.
+    /// Overrides the retry class, for example to mark a write that was sent but whose outcome is unknown.
     pub(crate) fn with_retry(mut self, retry: Retry) -> Self {
         self.retry = retry;
         self
@@ -161,7 +164,7 @@ impl Error {
         self
     }
 
-    /// Why the server ended a watch.
+    /// Creates an error that explains why the server canceled a watch.
     pub(crate) fn of_cancel(response: &WatchResponse) -> Self {
         if response.compact_revision != 0 {
             let oldest = response.compact_revision;
@@ -211,20 +214,20 @@ impl fmt::Display for Error {
 
 impl std::error::Error for Error {}
 
-/// The errors of the protocol, by number and by text.
+/// Defines the protocol's errors, each with a number and a message.
 macro_rules! catalogue {
     ($($name:ident = $number:literal, $text:literal,)*) => {
-        /// Why a member refused a request.
+        /// The reason a member rejected a request.
         #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
         #[non_exhaustive]
         pub enum Reason {
             $(#[doc = concat!("`", $text, "`")] $name,)*
-            /// A number that this version does not know.
+            /// An error number that this client version does not recognize.
             Other(i64),
         }
 
         impl Reason {
-            /// Recognises an error by its number, then by its text.
+            /// Looks up an error by number, falling back to its message text.
             pub(crate) fn of(number: i64, text: &str) -> Self {
                 match number {
                     $($number => return Self::$name,)*
@@ -236,7 +239,7 @@ macro_rules! catalogue {
                 Self::Other(number)
             }
 
-            /// What a member says.
+            /// Returns the message that a member sends for this error.
             pub(crate) fn text(self) -> &'static str {
                 match self {
                     $(Self::$name => $text,)*

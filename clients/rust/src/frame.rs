@@ -1,4 +1,4 @@
-//! Frames: a header of 16 bytes and a body.
+//! Protocol frames, which consist of a 16-byte header and a body.
 
 use crate::codec::{BadBody, Reader, Result, Wire};
 use crate::messages::Message;
@@ -7,7 +7,7 @@ const HEADER_BYTES: usize = 16;
 const MAGIC: u8 = 0x5a;
 const MAJOR: u8 = 1;
 
-/// What a frame is for; a plain number, as a member of a later version may send others.
+/// Frame types. These are plain numbers because a member running a later version may send additional types.
 pub mod kind {
     pub const HELLO: u8 = 1;
     pub const WELCOME: u8 = 2;
@@ -23,7 +23,7 @@ pub mod kind {
     pub const GOAWAY: u8 = 12;
 }
 
-/// A frame whose body has not been looked at.
+/// A frame whose body has not been decoded yet.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Frame<'a> {
     pub kind: u8,
@@ -65,13 +65,13 @@ impl<'a> Frame<'a> {
         Ok(message)
     }
 
-    /// The body, if it is the message that belongs here.
+    /// Decodes the body, and fails if it is not a message of the expected type.
     pub fn expect<T: TryFrom<Message>>(&self) -> Result<T> {
         T::try_from(self.message()?).map_err(|_| BadBody("a message that does not belong there"))
     }
 }
 
-/// A frame without a deadline.
+/// Encodes a frame that has no deadline.
 pub fn pack(kind: u8, id: u64, body: &[u8]) -> Vec<u8> {
     let deadline_ms = 0;
     Frame { kind, id, deadline_ms, body }.pack()

@@ -1,14 +1,15 @@
-//! Chooses the keys of each connection, and tells when a member has none of them.
+//! Selects the keys for each connection, and detects when none of the server keys matches a member.
 
 use crate::curve::{Curve, Key};
 use crate::error::{ConnectFailure, Error, Result};
 use crate::zmtp::Broken;
 use std::path::{Path, PathBuf};
 
-/// Handshakes that a member must end in a row before its key is blamed. One that stops ends a single one.
+/// The number of consecutive handshakes that a member must abort before the client assumes a key mismatch. A member
+/// that is shutting down aborts only one.
 const FAILURES_MIN: usize = 3;
 
-/// The members' public keys, the client's secret key, and the files that they come from.
+/// The members' public keys, the client's secret key, and the files that they were loaded from.
 #[derive(Clone)]
 pub(crate) struct Keys {
     pub members: Vec<Key>,
@@ -31,17 +32,17 @@ fn read<T>(field: &str, file: &Path, parse: fn(&str) -> Result<T>) -> Result<T> 
     keys.map_err(|error| Error::invalid(format!("{field} {}: {error}", file.display())))
 }
 
-/// What is known of one member's key.
+/// Tracks the attempts to find the server key that matches one member.
 #[derive(Clone, Copy, Default)]
 struct Trial {
-    /// Selects the key that is shown next.
+    /// The index of the server key to try next.
     position: usize,
     failures: usize,
 }
 
 pub(crate) struct Keyring {
     keys: Keys,
-    /// By endpoint.
+    /// Indexed by endpoint.
     trials: Vec<Trial>,
 }
 
@@ -50,7 +51,8 @@ impl Keyring {
         Self { keys, trials: vec![Trial::default(); endpoints] }
     }
 
-    /// Begins a handshake with what the files hold now, or held when they were last readable.
+    /// Reloads the key files and starts a handshake. If the files are unreadable, the most recently loaded keys are
+    /// used.
     pub fn handshake(&mut self, endpoint: usize) -> Curve {
         if let Some((members, own)) = &self.keys.files {
             match Keys::read(members, own.as_deref()) {
@@ -66,7 +68,8 @@ impl Keyring {
         self.trials[endpoint].failures = 0;
     }
 
-    /// Notes that a member has ended the handshake without a reason, as one with another key does.
+    /// Records that a member aborted the handshake without giving a reason, which is what happens when its key does
+    /// not match.
     pub fn rejected(&mut self, endpoint: usize) -> Broken {
         let trial = &mut self.trials[endpoint];
         trial.position += 1;

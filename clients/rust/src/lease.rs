@@ -12,14 +12,14 @@ use tokio::sync::watch;
 use tokio::task::AbortHandle;
 use tokio::time::{Instant, sleep, timeout_at};
 
-/// Pause before a renewal that failed is tried again.
+/// The delay before retrying a failed renewal.
 const RETRY_PAUSE: Duration = Duration::from_millis(500);
 const PATIENCE_MIN: Duration = Duration::from_millis(100);
-/// A longer time could not be added to an `Instant`.
+/// Caps the TTL so that adding it to an `Instant` cannot overflow.
 const TTL_SECONDS_MAX: u64 = 1 << 32;
 
-/// A lease that is renewed as long as this handle, a clone of it or a lock that stands on it exists.
-/// Afterwards it ends when its time is over, and its keys with it.
+/// A lease that is renewed in the background until this handle, its clones and all locks that use the lease have
+/// been dropped. The lease then expires when its TTL runs out, and its keys are deleted.
 #[derive(Clone, Debug)]
 pub struct Lease {
     renewal: Arc<Renewal>,
@@ -35,16 +35,16 @@ struct Renewal {
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum State {
-    /// It lives until then, unless it is renewed before.
+    /// The lease expires at this time unless it is renewed first.
     Until(Instant),
-    /// It may have ended.
+    /// The lease may have expired or been revoked.
     Lost,
-    /// The cluster has said that it has ended, so its keys are deleted.
+    /// The cluster has confirmed that the lease no longer exists, so its keys have been deleted.
     Gone,
 }
 
 impl State {
-    /// When it expires; `None` if it may have ended already.
+    /// Returns the lease's expiry time, or `None` if the lease may no longer be valid.
     fn expiry(&self) -> Option<Instant> {
         match *self {
             Self::Until(expiry) if Instant::now() < expiry => Some(expiry),
@@ -53,7 +53,7 @@ impl State {
     }
 }
 
-/// What is known of a lease. Once it counts as lost, it stays so.
+/// The client's view of a lease's state. Once a lease is considered lost, it never becomes valid again.
 #[derive(Debug)]
 pub(crate) struct Life {
     state: watch::Sender<State>,
@@ -79,7 +79,7 @@ impl Life {
         }
     }
 
-    /// Changes the state, unless the lease is lost already.
+    /// Updates the state, unless the lease has already been lost.
     fn set_if_alive(&self, new: State) {
         self.state.send_modify(|state| {
             if state.expiry().is_some() {
@@ -96,20 +96,21 @@ impl Drop for Renewal {
 }
 
 impl Client {
-    /// Grants a lease and keeps it alive. 10 s or more is a good time: renewals fail for up to 2 s after a leader has died.
+    /// Grants a lease and keeps it alive. A TTL of at least 10 s is recommended, because renewals can fail for up to
+    /// 2 s after a leader failure.
     ///
     /// # Errors
-    /// The cluster has not granted it.
+    /// Fails if the cluster does not grant the lease.
     pub async fn lease(&self, ttl: Duration) -> Result<Lease> {
         let (begun, ttl) = (Instant::now(), whole_seconds(ttl));
         let grant = self.call(LeaseGrantRequest { ttl, id: 0 }).await?;
         Ok(Lease::new(self.clone(), grant.id, begun, grant.ttl))
     }
 
-    /// Renews a lease once, and returns for how long.
+    /// Renews a lease once and returns its new TTL.
     ///
     /// # Errors
-    /// The lease has ended, or the cluster does not answer.
+    /// Fails if the lease no longer exists or the cluster does not respond.
     pub async fn keep_alive(&self, lease: i64) -> Result<Duration> {
         time_left(&self.call(LeaseKeepAliveRequest { id: lease }).await?)
     }
@@ -136,25 +137,27 @@ impl Lease {
         &self.renewal.life
     }
 
-    /// Its number, for keys that shall end with it: `client.put("a", "1").lease(lease.id())`.
+    /// Returns the lease id, which is used to attach keys to the lease, as in
+    /// `client.put("a", "1").lease(lease.id())`.
     pub fn id(&self) -> i64 {
         self.renewal.id
     }
 
-    /// Whether it has ended, or may have: nothing that stands on it is owned any more.
+    /// Returns true if the lease is gone or may have expired. The caller then no longer owns any key, lock or
+    /// leadership that depends on it.
     pub fn is_lost(&self) -> bool {
         self.life().is_lost()
     }
 
-    /// Waits until it has ended, or may have.
+    /// Waits until the lease has been revoked, has expired, or may have expired.
     pub async fn lost(&self) {
         self.life().lost().await;
     }
 
-    /// Ends it, and deletes its keys.
+    /// Revokes the lease and deletes its keys.
     ///
     /// # Errors
-    /// The cluster does not answer. The lease then ends when its time is over.
+    /// Fails if the cluster does not respond. In that case, the lease expires when its TTL runs out.
     pub async fn revoke(self) -> Result<()> {
         self.renewal.task.abort();
         self.life().set_if_alive(State::Lost);
@@ -182,7 +185,8 @@ async fn keep_alive(client: Client, id: i64, ttl: Duration, life: Arc<Life>) {
     log::warn!("lease lost: lease={id:x}");
 }
 
-/// Renews a lease whenever a third of its time has passed, until the cluster says that it has ended.
+/// Renews a lease each time a third of its TTL has elapsed, until the cluster reports that the lease no longer
+/// exists.
 async fn renew(client: &Client, id: i64, ttl: Duration, life: &Life) {
     let mut pause = ttl / 3;
     let patience = pause.max(PATIENCE_MIN);

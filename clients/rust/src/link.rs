@@ -1,4 +1,5 @@
-//! The socket of a session: it follows what the session shows, and hands it what arrives.
+//! Manages a session's socket by opening the connections that the session requests, sending its frames, and passing
+//! incoming frames to it.
 
 #[cfg(feature = "curve")]
 use crate::keyring::Keyring;
@@ -14,7 +15,8 @@ use tokio::task::yield_now;
 use tokio::time::Instant;
 
 const READ_BYTES: usize = 1 << 16;
-/// Unsent bytes from which on no further calls are taken, and nothing more is read.
+/// Limits on the number of unsent bytes. The client stops accepting calls at the first limit, and also stops reading
+/// at the second.
 const CONGESTED_BYTES: usize = 8 << 20;
 const CLOGGED_BYTES: usize = 16 << 20;
 
@@ -33,12 +35,12 @@ pub(crate) struct Link {
     connection: Option<Connection>,
     socket: Socket,
     zmtp: Zmtp,
-    /// How much of the output the socket has taken.
+    /// The number of output bytes that have been written to the socket.
     written: usize,
     buffer: Vec<u8>,
-    /// Bytes that were read since `share_thread` last let other tasks run.
+    /// The number of bytes read since `share_thread` last yielded to other tasks.
     taken: usize,
-    /// By endpoint: whether it has ended the last handshake.
+    /// For each endpoint, whether the server closed the connection during the latest handshake.
     has_hung_up: Vec<bool>,
     #[cfg(feature = "curve")]
     keyring: Option<Keyring>,
@@ -60,7 +62,7 @@ impl Link {
         }
     }
 
-    /// Connects as the session wants it, and sends what it has to send.
+    /// Opens the connection that the session has requested and sends the queued frames.
     pub fn follow(&mut self, session: &mut Session, now: Instant) {
         if self.connection != session.connection {
             #[cfg(feature = "curve")]
@@ -109,22 +111,22 @@ impl Link {
         self.zmtp.output.len() - self.written
     }
 
-    /// Whether the session wants another connection by now.
+    /// Returns whether the session has requested a different connection from the current one.
     pub fn is_stale(&self, session: &Session) -> bool {
         self.connection != session.connection
     }
 
-    /// Whether there is something that the socket has not taken yet.
+    /// Returns whether any output is still waiting to be written to the socket.
     pub fn is_sending(&self) -> bool {
         matches!(self.socket, Socket::Open(_)) && self.unsent() > 0
     }
 
-    /// Whether the member takes less than the client sends.
+    /// Returns whether the client is sending data faster than the member is reading it.
     pub fn is_congested(&self) -> bool {
         self.unsent() > CONGESTED_BYTES
     }
 
-    /// Waits until `serve` has something to do. It may be dropped at any time.
+    /// Waits until `serve` has work to do. The future is safe to drop at any time.
     pub async fn ready(&mut self) -> io::Result<()> {
         let interest = match (self.unsent(), &mut self.socket) {
             (_, Socket::None) => return pending().await,
@@ -146,14 +148,15 @@ impl Link {
         Ok(())
     }
 
-    /// Reads what is there, and hands the session its frames.
+    /// Reads the available data and passes any complete frames to the session.
     pub fn serve(&mut self, session: &mut Session, now: Instant) {
         if let Err(reason) = self.read(session, now) {
             self.fail(session, &reason, now);
         }
     }
 
-    /// Lets other tasks run now and then. `ready` never waits while a member sends without pause.
+    /// Periodically yields to other tasks. This is necessary because `ready` never yields while a member is sending
+    /// continuously.
     pub async fn share_thread(&mut self) {
         if self.taken >= READ_BYTES {
             self.taken = 0;
@@ -177,7 +180,7 @@ impl Link {
             Err(error) if error.kind() == io::ErrorKind::WouldBlock => return Ok(()),
             Err(error) => return Err(self.closed(error.to_string())),
         }
-        // Frames behind the end of a session are not for the next one.
+        // Stop if the session ends, because the remaining frames must not be delivered to the next session.
         while session.connection == self.connection {
             match self.zmtp.next()? {
                 Some(frame) => session.receive(&frame, now),
@@ -195,7 +198,7 @@ impl Link {
             match stream.try_write(&self.zmtp.output[self.written..]) {
                 Ok(count) => self.written += count,
                 Err(error) if error.kind() == io::ErrorKind::WouldBlock => break,
-                // `read` finds the end too, after what came before it, such as GOAWAY.
+                // Let `read` report the disconnect after it has processed any earlier frames, such as GOAWAY.
                 Err(error) if is_hang_up(&error) => self.written = self.zmtp.output.len(),
                 Err(error) => return Err(self.closed(error.to_string())),
             }
@@ -207,7 +210,7 @@ impl Link {
         Ok(())
     }
 
-    /// Explains a connection that the other side has ended.
+    /// Builds the error for a connection that the server has closed.
     fn closed(&mut self, reason: String) -> Broken {
         if !self.zmtp.is_greeted() {
             let text =
@@ -224,7 +227,7 @@ impl Link {
         Broken::new(reason)
     }
 
-    /// The connection has come to an end.
+    /// Closes the socket and notifies the session that the connection was lost.
     pub fn fail(&mut self, session: &mut Session, reason: &Broken, now: Instant) {
         self.socket = Socket::None;
         if let Some(connection) = self.connection {

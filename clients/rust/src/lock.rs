@@ -1,4 +1,4 @@
-//! Locks, and elections of one leader. Both are those of etcd, and work together with its.
+//! Distributed locks and leader elections. Both follow etcd's recipes and interoperate with etcd clients.
 
 use crate::client::Client;
 use crate::error::{Error, Result};
@@ -11,29 +11,30 @@ use std::task::{Context, Poll};
 use tokio::sync::mpsc;
 
 impl Lease {
-    /// Waits until this lease has the lock of that name. Dropping the future leaves the queue.
+    /// Waits to acquire the named lock with this lease. Dropping the future removes the caller from the queue.
     ///
-    /// Tasks may share a lease: the second one waits until the first has released the lock.
+    /// Tasks may share a lease. If two of them request the same lock, the second waits until the first has released
+    /// it.
     ///
     /// # Errors
-    /// The lease has ended, or the cluster does not answer.
+    /// Fails if the lease has been lost or the cluster does not respond.
     pub async fn lock(&self, name: impl AsRef<[u8]>) -> Result<Lock> {
         Ok(Lock { place: Place::acquire(self, name.as_ref(), Vec::new()).await? })
     }
 
-    /// Takes the lock if nobody has it.
+    /// Acquires the lock if it is free.
     ///
     /// # Errors
-    /// The lease has ended, or the cluster does not answer.
+    /// Fails if the lease has been lost or the cluster does not respond.
     pub async fn try_lock(&self, name: impl AsRef<[u8]>) -> Result<Option<Lock>> {
         Ok(Place::try_acquire(self, name.as_ref()).await?.map(|place| Lock { place }))
     }
 
-    /// Waits until this lease leads the election of that name; `value` is what it says to others.
-    /// Dropping the future leaves the queue.
+    /// Campaigns in the named election with this lease, and waits until elected. Other clients can read `value`.
+    /// Dropping the future withdraws from the election.
     ///
     /// # Errors
-    /// The lease has ended, or the cluster does not answer.
+    /// Fails if the lease has been lost or the cluster does not respond.
     pub async fn campaign(
         &self,
         name: impl AsRef<[u8]>,
@@ -43,7 +44,8 @@ impl Lease {
     }
 }
 
-/// A lock that is held, as long as its lease lives. Dropping it releases it in the background.
+/// An acquired lock, which remains valid for as long as its lease is alive. Dropping this handle releases the lock
+/// in the background.
 #[derive(Debug)]
 #[must_use = "a lock is released when it is dropped"]
 pub struct Lock {
@@ -51,44 +53,48 @@ pub struct Lock {
 }
 
 impl Lock {
-    /// Grows with every owner. What the lock protects can refuse an owner that was overtaken.
+    /// Returns the fencing token. The token increases with each new owner, so the protected resource can reject
+    /// requests from a previous owner.
     pub fn fencing_token(&self) -> i64 {
         self.place.token()
     }
 
-    /// The key that stands for it.
+    /// Returns the key that represents this lock.
     pub fn key(&self) -> &[u8] {
         self.place.key()
     }
 
-    /// The condition of a transaction that shall only succeed while this is the owner.
+    /// Returns a transaction condition that is true only while this lock is held.
     pub fn is_owner(&self) -> Compare {
         self.place.is_owner()
     }
 
-    /// Whether it is not given up and its lease lives, as far as this process knows.
+    /// Returns true if the lock has not been released and its lease is still alive, as far as this process knows.
     pub fn is_held(&self) -> bool {
         self.place.is_held()
     }
 
-    /// Lets the next one have it.
+    /// Releases the lock to the next contender.
     ///
     /// # Errors
-    /// The cluster does not answer. The client then keeps trying while the lease lives.
+    /// Fails if the cluster does not respond. In that case, the client keeps retrying for as long as the lease is
+    /// alive.
     pub async fn release(self) -> Result<()> {
         self.unlock().await
     }
 
-    /// Releases it and keeps the handle. After an error, call it again to wait for the same release.
+    /// Releases the lock without consuming the handle. After an error, call this method again to wait for the
+    /// release that is already in progress.
     ///
     /// # Errors
-    /// As [`Lock::release`].
+    /// Returns the same errors as [`Lock::release`].
     pub async fn unlock(&self) -> Result<()> {
         self.place.leave().await
     }
 }
 
-/// The lead in an election, as long as its lease lives. Dropping it resigns in the background.
+/// A handle held by the winner of an election. The leadership remains valid for as long as its lease is alive.
+/// Dropping the handle resigns in the background.
 #[derive(Debug)]
 #[must_use = "who drops it resigns"]
 pub struct Leadership {
@@ -96,54 +102,57 @@ pub struct Leadership {
 }
 
 impl Leadership {
-    /// Grows with every leader. What the leader writes to can refuse one that was overtaken.
+    /// Returns the fencing token. The token increases with each new leader, so other systems can reject writes from
+    /// a previous leader.
     pub fn fencing_token(&self) -> i64 {
         self.place.token()
     }
 
-    /// The key that stands for it.
+    /// Returns the key that represents this leader.
     pub fn key(&self) -> &[u8] {
         self.place.key()
     }
 
-    /// The condition of a transaction that shall only succeed while this is the owner.
+    /// Returns a transaction condition that is true only while this candidate is the leader.
     pub fn is_owner(&self) -> Compare {
         self.place.is_owner()
     }
 
-    /// Whether it is not given up and its lease lives, as far as this process knows.
+    /// Returns true if this leader has not resigned and its lease is still alive, as far as this process knows.
     pub fn is_held(&self) -> bool {
         self.place.is_held()
     }
 
-    /// Says something else to others.
+    /// Publishes a new value for this leader.
     ///
     /// # Errors
-    /// It does not lead any more, or the cluster does not answer.
+    /// Fails if this candidate is no longer the leader or the cluster does not respond.
     pub async fn proclaim(&self, value: impl Into<Vec<u8>>) -> Result<()> {
         self.place.say(value.into()).await
     }
 
-    /// Lets another one lead.
+    /// Gives up leadership so that another candidate can be elected.
     ///
     /// # Errors
-    /// The cluster does not answer. The client then keeps trying while the lease lives.
+    /// Fails if the cluster does not respond. In that case, the client keeps retrying for as long as the lease is
+    /// alive.
     pub async fn resign(self) -> Result<()> {
         self.place.leave().await
     }
 }
 
 impl Client {
-    /// Returns the key of an election's leader, whose value is what it says; `None` if nobody leads.
+    /// Returns the key and published value of an election's current leader, or `None` if there is no leader.
     ///
     /// # Errors
-    /// The cluster does not answer.
+    /// Fails if the cluster does not respond.
     pub async fn leader(&self, name: impl AsRef<[u8]>) -> Result<Option<KeyValue>> {
         let found = self.call(oldest(name.as_ref())).await?;
         Ok(found.kvs.into_iter().next())
     }
 
-    /// Observes an election: the leader's key, now and whenever it or its value changes.
+    /// Observes an election. The returned stream yields the current leader's key, and yields again whenever the
+    /// leader or its value changes.
     pub fn observe(&self, name: impl AsRef<[u8]>) -> Leaders {
         let (sender, leaders) = mpsc::channel(1);
         let (client, name) = (self.clone(), name.as_ref().to_vec());
@@ -157,14 +166,14 @@ impl Client {
     }
 }
 
-/// The leaders of an election, one after the other. It ends after an error.
+/// A stream of an election's successive leaders. The stream ends after the first error.
 #[derive(Debug)]
 pub struct Leaders {
     leaders: mpsc::Receiver<Result<KeyValue>>,
 }
 
 impl Leaders {
-    /// Waits for the next leader, or for another value of the same one; `None` after the end.
+    /// Waits for a new leader or for a change in the leader's value. Returns `None` once the stream has ended.
     pub async fn next(&mut self) -> Option<Result<KeyValue>> {
         self.leaders.recv().await
     }
@@ -191,7 +200,7 @@ async fn observe(
     }
 }
 
-/// Follows one leader from its first word to its end.
+/// Reports one leader's initial value and every update to it, until that leader's key is deleted.
 async fn observe_one(
     client: &Client,
     name: &[u8],

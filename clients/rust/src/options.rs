@@ -1,4 +1,4 @@
-//! What a client is told once.
+//! Client configuration.
 
 use crate::error::{Error, Result};
 use std::fmt;
@@ -12,7 +12,7 @@ use std::path::Path;
 
 const DEFAULT_PORT: u16 = 2382;
 
-/// How a client behaves. [`Client::new`](crate::Client::new) takes the defaults.
+/// Options for configuring a client. [`Client::new`](crate::Client::new) uses the defaults.
 ///
 /// ```
 /// # fn main() -> zetcd::Result<()> {
@@ -26,7 +26,7 @@ const DEFAULT_PORT: u16 = 2382;
 #[derive(Clone)]
 #[must_use]
 pub struct Options {
-    /// Each as `host:port`.
+    /// Member addresses in `host:port` form.
     pub(crate) endpoints: Vec<String>,
     pub(crate) timeout: Duration,
     pub(crate) connect_timeout: Duration,
@@ -42,11 +42,11 @@ pub struct Options {
 }
 
 impl Options {
-    /// Members that the client takes in turn: `tcp://host:port`, or several of them with commas.
-    /// Scheme and port may be left out.
+    /// Creates options for the given endpoints, which the client tries in order. Each item is a `tcp://host:port`
+    /// URL or a comma-separated list of URLs. The scheme and port are optional.
     ///
     /// # Errors
-    /// There is no endpoint, or one cannot be read.
+    /// Returns an error if no endpoint is given or an endpoint is malformed.
     pub fn new(endpoints: impl IntoIterator<Item = impl AsRef<str>>) -> Result<Self> {
         let mut found = Vec::new();
         for text in endpoints {
@@ -76,68 +76,71 @@ impl Options {
         })
     }
 
-    /// How long a call may take if it does not say so itself; retries and fail-over included. 5 s by default.
+    /// Sets the timeout for calls that do not specify their own. It includes retries and failover, and defaults to 5
+    /// s.
     pub fn timeout(mut self, timeout: Duration) -> Self {
         self.timeout = timeout;
         self
     }
 
-    /// How long a member has to answer before the next one is tried. 2 s by default.
+    /// Sets how long to wait for a member to respond before trying the next one. Defaults to 2 s.
     pub fn connect_timeout(mut self, timeout: Duration) -> Self {
         self.connect_timeout = timeout;
         self
     }
 
-    /// Who logs in, now and whenever the cluster asks for it again.
+    /// Sets the login credentials. The client logs in again whenever the cluster requires it.
     pub fn user(mut self, name: impl Into<String>, password: impl Into<String>) -> Self {
         self.user = name.into();
         self.password = password.into();
         self
     }
 
-    /// The token of somebody who has logged in already.
+    /// Sets an auth token obtained from an earlier login.
     pub fn token(mut self, token: impl Into<String>) -> Self {
         self.token = token.into();
         self
     }
 
-    /// What the client calls itself in the logs of members.
+    /// Sets the name that identifies this client in the members' logs.
     pub fn name(mut self, name: impl Into<String>) -> Self {
         self.name = name.into();
         self
     }
 
-    /// Refuses members of any other cluster.
+    /// Sets the expected cluster id. The client rejects members of any other cluster.
     pub fn cluster_id(mut self, id: u64) -> Self {
         self.cluster_id = Some(id);
         self
     }
 
-    /// The largest frame that the client takes. 256 MiB by default; a member may send 4 MiB at any time.
+    /// Sets the maximum size of an incoming frame. Defaults to 256 MiB. The minimum is 4 MiB, because a member may
+    /// send frames of that size at any time.
     pub fn frame_bytes_max(mut self, bytes: usize) -> Self {
         self.frame_bytes_max = bytes.max(4 << 20);
         self
     }
 
-    /// Calls that may be unanswered at the same time; further ones wait. 4096 by default.
+    /// Sets the maximum number of pending calls. Additional calls wait for a free slot. Defaults to 4096.
     pub fn calls_max(mut self, calls: usize) -> Self {
         self.calls_max = calls.clamp(1, 1 << 20);
         self
     }
 
-    /// Encrypts the connections. `members` are the public keys of the members, and `own` is the secret key of
-    /// the client, for members that let in known clients only.
+    /// Enables encryption. `members` contains the members' public keys. `own` is the client's secret key, and is
+    /// required if the members accept only known clients.
     #[cfg(feature = "curve")]
     pub fn keys(mut self, members: Vec<Key>, own: Option<Key>) -> Self {
         self.keys = (!members.is_empty()).then_some(Keys { members, own, files: None });
         self
     }
 
-    /// Encrypts the connections with the keys in files of `zetcd keys`: the members' public keys, and perhaps the
-    /// client's secret key. Both are read again for each connection, so a running program follows a change of keys.
+    /// Enables encryption using key files created by `zetcd keys`. The first file contains the members' public keys,
+    /// and the optional second file contains the client's secret key. Both are reread for each connection, so keys
+    /// can be rotated while the program is running.
     ///
     /// # Errors
-    /// A file cannot be read, or holds no such key.
+    /// Returns an error if a file cannot be read or does not contain the expected type of key.
     #[cfg(feature = "curve")]
     pub fn key_files(
         mut self,
@@ -157,7 +160,7 @@ impl fmt::Debug for Options {
     }
 }
 
-/// Returns `host:port`.
+/// Parses an endpoint and returns it as `host:port`.
 fn parse_endpoint(text: &str) -> Result<String> {
     let invalid = || Error::invalid(format!("endpoint {text:?}: it must be tcp://host:port"));
     let text = text.trim();
@@ -183,7 +186,7 @@ fn parse_endpoint(text: &str) -> Result<String> {
     Ok(format!("{host}:{port}"))
 }
 
-/// A random number in [0, 1), for pauses; nothing secret depends on it.
+/// Returns a random number in [0, 1) for adding jitter to delays. It is not used for anything security-sensitive.
 pub(crate) fn jitter() -> f64 {
     let random = std::hash::RandomState::new().build_hasher().finish();
     (random >> 11) as f64 / (1_u64 << 53) as f64

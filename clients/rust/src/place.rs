@@ -1,7 +1,7 @@
-//! Places in the queue for a name, on which locks and elections stand.
+//! The queue of contenders that locks and elections are built on.
 //!
-//! As with etcd, every contender owns the key `name/<lease id in hex>`, and whoever has the oldest one owns the name.
-//! Each waits for the key before its own only, so that one that goes wakes one, not all.
+//! As in etcd, each contender creates the key `name/<lease id in hex>`, and the contender with the oldest key holds
+//! the lock. Each waiter watches only the key immediately ahead of its own, so deleting a key wakes just one waiter.
 
 use crate::claims::{Claim, CleanUp};
 use crate::client::Client;
@@ -16,28 +16,29 @@ use crate::request::prefix_range;
 use std::sync::{Arc, OnceLock};
 use tokio::time::timeout_at;
 
-/// Times that a transaction of unknown outcome is made before its caller hears of it.
+/// Number of times a transaction with an unknown outcome is attempted before the error is returned.
 const ATTEMPTS: usize = 3;
 
-/// A key in the queue. Dropping it gives the place up, in the background.
+/// A contender's place in the queue. Dropping it deletes the contender's key in the background.
 #[derive(Debug)]
 pub(crate) struct Place {
     lease: Lease,
     claim: Claim,
-    /// Create revision of the key, which grows with every owner; `None` while it is not known.
+    /// The key's create revision, or `None` if it is not known yet. It increases with each new owner.
     revision: Option<i64>,
-    /// Whether a request that creates the key may have been executed.
+    /// Whether a request to create the key may have been executed.
     may_exist: bool,
-    /// Whether such a request has had no answer, so that it may be executed later.
+    /// Whether a request to create the key got no response and may therefore still be executed.
     may_come_late: bool,
-    /// Set when the place is given up.
+    /// Set when the contender leaves the queue.
     clean_up: OnceLock<CleanUp>,
 }
 
-/// Makes a transaction, again if its outcome is unknown. Each one here tests what it is about to change, so doing it
-/// twice is doing it once: the one exception to the rule that a change is never repeated.
+/// Runs a transaction, retrying if its outcome is unknown. This is the only place where the client retries a write
+/// with an unknown outcome. It is safe because every transaction in this module is guarded by a comparison that
+/// makes it idempotent.
 ///
-/// Also returns whether an earlier attempt had an unknown outcome.
+/// The returned flag is true if an earlier attempt had an unknown outcome.
 async fn transact(client: &Client, request: TxnRequest) -> Result<(TxnResponse, bool)> {
     let unknown = match client.call(request.clone()).await {
         Err(error) if error.may_have_happened() => error,
@@ -47,14 +48,14 @@ async fn transact(client: &Client, request: TxnRequest) -> Result<(TxnResponse, 
         match client.call(request.clone()).await {
             Ok(response) => return Ok((response, true)),
             Err(error) if error.may_have_happened() => {}
-            // This attempt has changed nothing, but the first one may have.
+            // This attempt had no effect, but the first attempt may have been applied.
             Err(_) => break,
         }
     }
     Err(unknown)
 }
 
-/// Runs an attempt, which fails when the lease is lost.
+/// Runs a lock attempt, aborting it with an error if the lease is lost.
 async fn while_alive<T>(lease: &Lease, attempt: impl Future<Output = Result<T>>) -> Result<T> {
     let result = tokio::select! {
         biased;
@@ -69,7 +70,7 @@ fn claim(lease: &Lease, name: &[u8]) -> Claim {
     Claim { client: lease.client().clone(), life: Arc::clone(lease.life()), key }
 }
 
-/// Asks for the oldest key of a queue.
+/// Builds a request for the oldest key in a queue.
 pub(crate) fn oldest(name: &[u8]) -> RangeRequest {
     let (key, range_end) = prefix_range([name, b"/"].concat());
     let (sort_target, sort_order) = (SortTarget::Create, SortOrder::Ascend);
@@ -85,7 +86,7 @@ fn first(result: Option<&OperationResult>) -> Result<KeyValue> {
 }
 
 impl Place {
-    /// Waits until the lease owns the name.
+    /// Joins the queue and waits until the lock or leadership is acquired.
     pub async fn acquire(lease: &Lease, name: &[u8], value: Vec<u8>) -> Result<Self> {
         while_alive(lease, async {
             let claim = claim(lease, name);
@@ -99,7 +100,7 @@ impl Place {
         .await
     }
 
-    /// Takes the name if nobody has it or waits for it.
+    /// Acquires the lock only if no other contender is holding it or waiting for it.
     pub async fn try_acquire(lease: &Lease, name: &[u8]) -> Result<Option<Self>> {
         while_alive(lease, async {
             let claim = claim(lease, name);
@@ -134,19 +135,20 @@ impl Place {
         self.clean_up.get().is_none() && !self.lease.is_lost()
     }
 
-    /// The condition that the key is still that of this place.
+    /// Returns a comparison that succeeds only while this contender's original key still exists.
     pub fn is_owner(&self) -> Compare {
         create_revision(self.key()).equals(self.token())
     }
 
-    /// Creates the key, or finds the one that a late request has created; says whether it is the oldest.
+    /// Creates the key, or reuses one that a delayed request created. Returns whether it is the oldest key in the
+    /// queue.
     async fn enqueue(&mut self, name: &[u8], value: Vec<u8>) -> Result<bool> {
         let request = TxnRequest {
             compare: vec![create_revision(self.key()).equals(0)],
             success: vec![self.put(value.clone()).into(), oldest(name).into()],
             failure: vec![RangeRequest::new(self.key()).into(), oldest(name).into()],
         };
-        // True until the answer is there, because this future may be dropped.
+        // Set both flags until the response arrives, in case this future is dropped.
         (self.may_exist, self.may_come_late) = (true, true);
         let result = transact(self.lease.client(), request).await;
         if result.as_ref().is_err_and(|error| !error.may_have_happened()) {
@@ -164,7 +166,7 @@ impl Place {
         Ok(is_first)
     }
 
-    /// Waits until every older place is given up.
+    /// Waits until all earlier contenders have left the queue.
     async fn wait(&self, name: &[u8]) -> Result<()> {
         let client = self.lease.client();
         let before = RangeRequest {
@@ -184,7 +186,7 @@ impl Place {
                 event => drop(event?),
             }
         }
-        // The own key may have ended with its lease meanwhile.
+        // Our own key may have been deleted if the lease expired during the wait.
         let own = client.get(self.key()).await?;
         match own.kvs.first() {
             Some(own) if own.create_revision == self.token() => Ok(()),
@@ -192,7 +194,7 @@ impl Place {
         }
     }
 
-    /// Changes the value of the key, as long as the place is kept.
+    /// Updates the key's value, provided that this contender still owns the key.
     pub async fn say(&self, value: Vec<u8>) -> Result<()> {
         let (compare, success) = (vec![self.is_owner()], vec![self.put(value).into()]);
         let request = TxnRequest { compare, success, failure: Vec::new() };
@@ -206,7 +208,7 @@ impl Place {
         PutRequest { lease: self.lease.id(), ..PutRequest::new(self.key(), value) }
     }
 
-    /// Gives the place up, and waits until its key is deleted.
+    /// Leaves the queue and waits until the key has been deleted.
     pub async fn leave(&self) -> Result<()> {
         self.begin_clean_up().wait(self.lease.client()).await
     }

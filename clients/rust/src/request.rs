@@ -1,54 +1,55 @@
-//! Requests: how they are made, and what answers them.
+//! Request constructors, and the trait that maps each request to its response type.
 
 use crate::codec::Wire;
 use crate::messages::{
     DeleteRangeRequest, Message, Operation, PutRequest, RangeRequest, TxnRequest,
 };
 
-/// A request of the protocol. Its fields are public, and all but a few have defaults:
+/// A protocol request. All request fields are public, and most have default values:
 ///
 /// ```
 /// use zetcd::messages::PutRequest;
 /// let request = PutRequest { key: b"a".to_vec(), value: b"1".to_vec(), ..Default::default() };
 /// ```
 pub trait Request: Into<Message> + Send + 'static {
-    /// What answers it.
+    /// The response type for this request.
     type Response: TryFrom<Message> + Send;
 
-    /// Whether it may be sent again when nobody knows what became of it, as twice does no more than once.
+    /// Returns whether the request is idempotent, and can therefore be resent if its outcome is unknown.
     fn is_repeatable(&self) -> bool;
 }
 
 impl RangeRequest {
-    /// Reads one key.
+    /// Creates a request that reads a single key.
     pub fn new(key: impl Into<Vec<u8>>) -> Self {
         Self { key: key.into(), ..Self::default() }
     }
 }
 
 impl PutRequest {
-    /// Writes one key.
+    /// Creates a request that writes a single key.
     pub fn new(key: impl Into<Vec<u8>>, value: impl Into<Vec<u8>>) -> Self {
         Self { key: key.into(), value: value.into(), ..Self::default() }
     }
 }
 
 impl DeleteRangeRequest {
-    /// Deletes one key.
+    /// Creates a request that deletes a single key.
     pub fn new(key: impl Into<Vec<u8>>) -> Self {
         Self { key: key.into(), ..Self::default() }
     }
 }
 
 impl TxnRequest {
-    /// Whether it has ranges only, and so changes nothing.
+    /// Returns whether the transaction contains only range requests and is therefore read-only.
     pub(crate) fn is_read_only(&self) -> bool {
         let mut operations = self.success.iter().chain(&self.failure);
         operations.all(|each| matches!(each, Operation::RangeRequest(_)))
     }
 }
 
-/// Returns the key and the end of the range of all keys that begin with `prefix`; the empty one means every key.
+/// Returns the start and end of the range that covers all keys beginning with `prefix`. An empty prefix covers every
+/// key.
 ///
 /// ```
 /// assert_eq!(zetcd::prefix_range("ab"), (b"ab".to_vec(), b"ac".to_vec()));
@@ -62,7 +63,7 @@ pub fn prefix_range(prefix: impl Into<Vec<u8>>) -> (Vec<u8>, Vec<u8>) {
     (if key.is_empty() { vec![0] } else { key }, end)
 }
 
-/// The body of a frame.
+/// Encodes a message as a frame body.
 pub(crate) fn encode(message: impl Into<Message>) -> Vec<u8> {
     let mut body = Vec::new();
     message.into().write(&mut body);

@@ -1,7 +1,8 @@
-//! The client's side of the protocol: frames and time in, frames and answers out. It knows no socket and no clock.
+//! The client-side protocol state machine. It takes frames and timestamps as input, and produces frames and
+//! responses. It never accesses a socket or a clock.
 //!
-//! Whoever drives it calls `submit`, `receive`, `lost` and `handle_timer`, and then does what it shows:
-//! `connection` is the member that a socket must be connected to, and `outbox` is what to send there.
+//! The driver calls `submit`, `receive`, `lost` and `handle_timer`, and then acts on the resulting state.
+//! `connection` identifies the member to connect to, and `outbox` contains the frames to send to that member.
 //!
 //! ```text
 //! IDLE ──call──> CONNECTING ──WELCOME──> READY <──token──> LOGGING IN
@@ -11,9 +12,9 @@
 //!   └─nothing wanted─ PAUSED <─────────────┘   (no pause if another member is still untried)
 //! ```
 //!
-//! - A request is sent only after WELCOME: a connection that never came up has carried nothing.
-//! - A request that may not be repeated is sent once, unless the member said that nothing was done.
-//! - `wake_at` is never later than the first moment at which `handle_timer` has something to do.
+//! - Requests are sent only after WELCOME, so none can have been delivered if connecting fails.
+//! - A non-repeatable request is resent only if the member reported that it had no effect.
+//! - `wake_at` is never later than the earliest time at which `handle_timer` has work to do.
 
 mod calls;
 mod fence;
@@ -43,32 +44,32 @@ use std::sync::Arc;
 use std::time::Duration;
 use tokio::time::Instant;
 
-/// Pause after every member has failed once. It doubles with each round.
+/// Delay after every member has been tried without success. It doubles with each round.
 const RECONNECT_PAUSE: Duration = Duration::from_millis(50);
 const RECONNECT_PAUSE_MAX: Duration = Duration::from_secs(1);
-/// Refusals in a row, with nothing answered between them, after which another member is tried.
+/// Number of UNAVAILABLE errors, with no successful response in between, that triggers a failover.
 const UNAVAILABLE_MAX: u32 = 3;
 const GRPC_UNAVAILABLE: i64 = 14;
-/// How long a connection is kept at least before it is given up for such refusals.
+/// Minimum time to stay connected before failing over from a member that is unavailable.
 const STAY_MIN: Duration = Duration::from_secs(1);
-/// Clients of a member that stops come to the others within this time.
+/// When a member shuts down, its clients spread their reconnects over this interval.
 const GOAWAY_SPREAD: Duration = Duration::from_millis(100);
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum State {
     Idle,
     Connecting,
-    /// Connected; requests wait for a token.
+    /// Connected, but requests are held until the client has an auth token.
     LoggingIn,
     Ready,
     Paused,
 }
 
-/// The connection that should exist. Another number means another socket.
+/// The connection that the driver should maintain. When the number changes, the driver must open a new socket.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct Connection {
     pub number: u64,
-    /// Position among the endpoints of the options.
+    /// Index into the list of configured endpoints.
     pub endpoint: usize,
 }
 
@@ -83,41 +84,42 @@ pub(crate) struct Session {
     fence: Fence,
     /// Whether any member has ever accepted this client.
     was_welcomed: bool,
-    /// Why the last connection failed or ended.
+    /// The reason why the most recent connection failed or was closed.
     last_error: Option<Error>,
     connections: u64,
     endpoint: usize,
-    /// Connections that ended since something was answered.
+    /// Number of connections that have failed or closed since the last successful response.
     failures: usize,
-    /// By endpoint: when a member that has gone may be asked again.
+    /// For each endpoint, the earliest time to reconnect after a GOAWAY.
     away_until: Vec<Instant>,
-    /// Members that will never have this client, and why.
+    /// The members that have permanently rejected this client, with the error from each.
     refusals: HashMap<usize, Error>,
-    /// Of the last request or stream.
+    /// The most recently assigned request or stream id.
     last_id: u64,
     inflight: BTreeMap<u64, Exchange>,
-    /// Calls without a session, or beyond what the member allows at once; oldest first.
+    /// Calls that are waiting for a session or for room under the member's in-flight limit, oldest first.
     waiting: VecDeque<Exchange>,
-    /// Calls that wait for the pending fence; oldest first.
+    /// Calls that are held until the pending fence completes, oldest first.
     held: VecDeque<Exchange>,
-    /// Calls that were refused, by the time at which they are sent again.
+    /// Rejected calls, keyed by the time at which they will be retried.
     retries: BTreeMap<(Instant, u64), Exchange>,
     retries_count: u64,
     watches: BTreeMap<u64, Stream>,
-    /// Open streams of the connection: id to watch.
+    /// Maps the id of each open stream on this connection to its watch.
     streams: HashMap<u64, u64>,
     ready_at: Instant,
     last_received: Instant,
     last_answer: Instant,
     last_turn: Instant,
     unavailable: u32,
-    /// The refusal of a learner, which gets no further request and is left once it has answered every write.
+    /// Set when a learner rejects a request. The client then stops sending requests, and disconnects once all
+    /// outstanding writes have received a response.
     learner_refusal: Option<Error>,
-    /// When the state's own timer is due.
+    /// The time at which the timer for the current state expires.
     timer_at: Option<Instant>,
-    /// No later than any call's deadline.
+    /// A lower bound on the deadlines of all pending calls.
     deadline_at: Option<Instant>,
-    /// When idle watches ask for progress next.
+    /// The time at which to send the next progress requests for idle watches.
     progress_at: Option<Instant>,
 }
 
@@ -164,7 +166,7 @@ impl Session {
 
     // --- frames of the member ---------------------------------------------------------------------
 
-    /// Takes a frame of the current connection. What breaks the protocol ends the connection.
+    /// Handles a frame from the current connection. A protocol violation closes the connection.
     pub fn receive(&mut self, frame: &[u8], now: Instant) {
         if self.connection.is_none() {
             return;
@@ -187,7 +189,7 @@ impl Session {
             kind::WATCH => self.watched(&frame, now)?,
             kind::PING => self.outbox.push(pack(kind::PONG, frame.id, &[])),
             kind::GOAWAY => self.sent_away(frame.expect()?, now),
-            // A frame of a later version says nothing to this one.
+            // Ignore frame types from newer protocol versions.
             _ => {}
         }
         Ok(())
@@ -215,7 +217,7 @@ impl Session {
         }
     }
 
-    /// Sends what has waited for the session.
+    /// Marks the session as ready and starts the watches and calls that were waiting for it.
     fn serve(&mut self, now: Instant) {
         self.state = State::Ready;
         self.timer_at = Some(now + self.ping_interval());
@@ -240,7 +242,7 @@ impl Session {
         }
     }
 
-    /// The member has no session for this client, or wants none.
+    /// Handles a member refusing to open a session, or no longer recognizing the current one.
     fn session_refused(&mut self, error: Error, now: Instant) {
         if let (State::Connecting, Retry::Never, Some(connection)) =
             (self.state, error.retry(), self.connection)
@@ -250,7 +252,7 @@ impl Session {
         if self.login.mends(&error, 0) {
             self.login.forget_token();
         }
-        // A session that only fell asleep may go on where it was.
+        // If the session merely expired while idle, reconnect to the same member.
         let moves = error.reason() != Some(Reason::SessionExpired);
         self.end_connection(error.clone(), now, Duration::ZERO, moves);
         if self.refusals.len() >= self.options.endpoints.len() {
@@ -259,7 +261,8 @@ impl Session {
         }
     }
 
-    /// No member will ever take this client: says so at once instead of at each deadline.
+    /// Fails all waiting calls and watches immediately instead of letting them time out. Used when no member will
+    /// ever accept this client.
     fn fail_everything(&mut self, error: &Error) {
         self.refusals.clear();
         let retries = std::mem::take(&mut self.retries).into_values();
@@ -277,7 +280,7 @@ impl Session {
         if let Some(connection) = self.connection {
             self.away_until[connection.endpoint] = now + asked;
         }
-        // All clients of a member that stops would come to the next one at the same moment.
+        // Add jitter so that the clients of a stopping member do not all reconnect to the next member at once.
         let has_others = self.options.endpoints.len() > 1;
         let pause = if has_others { GOAWAY_SPREAD.mul_f64(jitter()) } else { asked };
         let error = Error::disconnected(format!("the member has gone: {}", goaway.reason));
@@ -304,14 +307,14 @@ impl Session {
         self.timer_at = Some(now + self.options.connect_timeout);
     }
 
-    /// The socket of connection `number` has come to an end.
+    /// Handles the loss of the socket for connection `number`.
     pub fn lost(&mut self, number: u64, reason: &Broken, now: Instant) {
         if self.connection.is_none_or(|connection| connection.number != number) {
             return;
         }
         let error = Error::disconnected(format!("{}: {}", self.member(), reason.text));
         let error = error.with_connect_failure(reason.cause);
-        // Options that have worked once may work again, for example after a change of keys.
+        // If these options have worked before, the failure may be temporary, for example during a key rotation.
         if reason.cause.is_some() && !self.was_welcomed {
             self.session_refused(error.with_retry(Retry::Never), now);
         } else {
@@ -320,7 +323,7 @@ impl Session {
         self.tend_fence(now);
     }
 
-    /// Gives the connection up, and goes on with the next member if anything is wanted.
+    /// Closes the connection and, if there is pending work, continues with the next member.
     fn end_connection(&mut self, error: Error, now: Instant, pause: Duration, moves: bool) {
         let event =
             if self.state == State::Connecting { "connection failed" } else { "session ended" };
@@ -364,7 +367,8 @@ impl Session {
         }
     }
 
-    /// Tries another member if this one does not serve, unless that would leave outcomes unknown.
+    /// Fails over from a member that is not serving requests, unless doing so would leave a write with an unknown
+    /// outcome.
     fn move_on(&mut self, error: &Error, now: Instant) {
         let may_leave = self.state == State::Ready
             && self.options.endpoints.len() > 1
@@ -376,7 +380,7 @@ impl Session {
         }
     }
 
-    /// Goes on with another member because the user wants to, unless a change waits for its answer.
+    /// Switches to another member at the application's request, unless a write is in flight.
     pub fn change_member(&mut self, now: Instant) {
         let is_free = self.inflight.values().all(|call| call.is_repeatable);
         if self.state == State::Ready && is_free {
@@ -391,7 +395,7 @@ impl Session {
         connection.map_or("no member", |connection| &self.options.endpoints[connection.endpoint])
     }
 
-    /// Ends everything; `outbox` has what is still to be sent.
+    /// Closes the session and fails all calls and watches. Any final frames to send are left in `outbox`.
     pub fn close(&mut self) {
         self.fail_everything(&Error::closed());
         for call in std::mem::take(&mut self.inflight).into_values() {
@@ -408,7 +412,7 @@ impl Session {
         self.progress_at = None;
     }
 
-    /// What keeps requests from being sent now.
+    /// Returns an error that explains why requests cannot currently be sent, or `None` if they can.
     fn obstacle(&self) -> Option<Error> {
         if self.state == State::Ready {
             let unfenced = || Error::timed_out().with_detail("an earlier write is not fenced yet");
@@ -423,7 +427,7 @@ impl Session {
     }
 }
 
-/// A pause that doubles with each attempt, half of it random.
+/// Returns a backoff delay that doubles with each attempt. Half of the delay is random jitter.
 fn growing_pause(first: Duration, longest: Duration, attempts: usize) -> Duration {
     let doubled = first.saturating_mul(1 << attempts.min(16));
     doubled.min(longest).mul_f64(0.5 + 0.5 * jitter())

@@ -1,4 +1,5 @@
-//! The frames of `protocol/vectors/codec.json`: each is read as it says there, and written with the same bytes.
+//! Checks that every frame in `protocol/vectors/codec.json` decodes to the expected value and re-encodes byte for
+//! byte.
 
 use crate::codec::{Reader, Wire};
 use crate::frame::Frame;
@@ -15,7 +16,7 @@ fn hex_of(bytes: &[u8]) -> String {
     bytes.iter().map(|byte| format!("{byte:02x}")).collect()
 }
 
-/// A number as the vectors write it: as a text if it has more than 53 bits.
+/// Converts a number to the test vectors' JSON format, which uses a string for values wider than 53 bits.
 fn number(value: i128) -> Value {
     match i64::try_from(value) {
         Ok(small) if small.unsigned_abs() < 1 << 53 => json!(small),
@@ -23,7 +24,7 @@ fn number(value: i128) -> Value {
     }
 }
 
-/// Whatever comes next, as the vectors write it. The first byte says what it is.
+/// Decodes the next value into the test vectors' JSON format, using its first byte to determine the type.
 fn described(reader: &mut Reader<'_>, body: &[u8]) -> Value {
     let first = body[body.len() - reader.left()];
     match first {
@@ -122,7 +123,7 @@ fn a_frame_that_breaks_off_is_refused_and_never_panics() {
                 assert!(frame.and_then(|frame| frame.message()).is_err());
             }
         }
-        // Any byte may be anything: there is an answer, whatever it is.
+        // Decoding must return without panicking, no matter which byte is corrupted.
         for position in 16..bytes.len() {
             for change in [0x01, 0x0f, 0x40, 0x80, 0xff] {
                 let mut changed = bytes.clone();

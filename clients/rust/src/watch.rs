@@ -1,4 +1,4 @@
-//! Watches: streams of what happens to keys, across connections and members.
+//! Watches, which stream key changes and resume after a reconnect or failover.
 
 use crate::client::{Client, Command};
 use crate::error::{Error, Result};
@@ -13,7 +13,7 @@ use std::task::{Context, Poll, ready};
 use std::time::Duration;
 use tokio::sync::{mpsc, oneshot};
 
-/// A watch that begins when it is awaited.
+/// A builder for a watch. Await it to start the watch.
 #[derive(Clone, Debug)]
 #[must_use = "a watch only begins when it is awaited"]
 pub struct OpenWatch {
@@ -24,55 +24,56 @@ pub struct OpenWatch {
 
 impl OpenWatch {
     pub(crate) fn new(client: Client, key: Vec<u8>) -> Self {
-        // Large revisions come in parts that are put together here, so no frame is larger than it must be.
+        // Keep frames small by having the server split large revisions into fragments, which the client reassembles.
         let request = WatchCreateRequest { key, fragment: true, ..Default::default() };
         Self { client, request, timeout: None }
     }
 
-    /// Watches every key that begins with the key; the empty one means all.
+    /// Watches all keys that have the given key as a prefix. An empty prefix matches every key.
     pub fn prefix(mut self) -> Self {
         (self.request.key, self.request.range_end) = prefix_range(self.request.key);
         self
     }
 
-    /// Watches the keys from the key on that are smaller than `end`.
+    /// Watches the range from the given key up to, but not including, `end`.
     pub fn until(mut self, end: impl Into<Vec<u8>>) -> Self {
         self.request.range_end = end.into();
         self
     }
 
-    /// Begins with this revision, which may be long ago, or still to come.
+    /// Starts the watch at the given revision, which may be in the past or in the future.
     pub fn from_revision(mut self, revision: i64) -> Self {
         self.request.start_revision = revision;
         self
     }
 
-    /// Says with each event what the key held before.
+    /// Includes the previous key-value pair in each event.
     pub fn prev_kv(mut self) -> Self {
         self.request.prev_kv = true;
         self
     }
 
-    /// Says from time to time how far everything was sent, also when nothing happens.
+    /// Requests periodic progress notifications, even when there are no events.
     pub fn progress_notify(mut self) -> Self {
         self.request.progress_notify = true;
         self
     }
 
-    /// Ends the watch with [`Reason::NoLeader`](crate::Reason::NoLeader) when its member has had no leader for
-    /// some time. Otherwise it is silent then. The next watch begins at another member.
+    /// Makes the watch fail with [`Reason::NoLeader`](crate::Reason::NoLeader) if its member has been without a
+    /// leader for some time. The next watch then starts on a different member. Without this option, the watch simply
+    /// receives no events while there is no leader.
     pub fn need_leader(mut self) -> Self {
         self.request.need_leader = true;
         self
     }
 
-    /// Leaves out events of one kind.
+    /// Filters out events of the given kind.
     pub fn without(mut self, kind: WatchFilter) -> Self {
         self.request.filters.push(kind);
         self
     }
 
-    /// How long the cluster has to begin the watch.
+    /// Sets how long to wait for the cluster to create the watch.
     pub fn timeout(mut self, timeout: Duration) -> Self {
         self.timeout = Some(timeout);
         self
@@ -88,7 +89,7 @@ impl OpenWatch {
         let command = Command::Watch(watch, Box::new(core));
         client.commands.send(command).map_err(|_| Error::closed())?;
         let read = (0, 0, Credit::default());
-        // From here on, dropping it ends the watch.
+        // From this point on, dropping the future closes the watch.
         let mut watch =
             Watch { client, watch, deliveries, read, created_revision: 0, next_revision };
         watch.created_revision = created.await.map_err(|_| Error::closed())??;
@@ -108,45 +109,45 @@ impl IntoFuture for OpenWatch {
     }
 }
 
-/// A watch: a stream of responses, each with all that happened at one or more revisions.
+/// A stream of watch responses. Each response contains all events for one or more revisions.
 ///
-/// It goes on across connections, and loses and repeats nothing. It ends after an error, for example
-/// [`ErrorKind::Compacted`](crate::ErrorKind::Compacted) if the history is gone that it still needed.
-/// Who does not read it holds up this watch only. Dropping it ends it.
+/// A watch resumes after a reconnect without missing or duplicating events. The stream ends after an error, such as
+/// [`ErrorKind::Compacted`](crate::ErrorKind::Compacted) if the history that it needs has been compacted. A watch
+/// that is not being read does not block other watches. Dropping a watch cancels it.
 #[derive(Debug)]
 pub struct Watch {
     client: Client,
     watch: u64,
     deliveries: mpsc::UnboundedReceiver<Result<Delivery>>,
-    /// Read and not yet said so: the stream, responses, and their credit.
+    /// The stream id, count and credit of the responses that have been read but not yet reported to the session.
     read: (u64, i64, Credit),
     created_revision: i64,
     next_revision: i64,
 }
 
 impl Watch {
-    /// Waits for the next response; `None` after the end.
+    /// Waits for the next response. Returns `None` once the watch has terminated.
     pub async fn next(&mut self) -> Option<Result<WatchResponse>> {
         poll_fn(|context| self.poll(context)).await
     }
 
-    /// Takes the events one by one.
+    /// Converts the watch into a stream of individual events.
     pub fn events(self) -> Events {
         Events { watch: self, unread: VecDeque::new() }
     }
 
-    /// Where the store stood when the watch began.
+    /// Returns the store revision at the time the watch was created.
     pub fn created_revision(&self) -> i64 {
         self.created_revision
     }
 
-    /// The first revision of which not everything was read: another watch can go on there.
+    /// Returns the first revision that has not been fully read. A new watch can resume from this revision.
     pub fn next_revision(&self) -> i64 {
         self.next_revision
     }
 
-    /// Asks for a response without events that says how far everything was sent.
-    /// There is none while the watch is catching up.
+    /// Requests a progress notification: a response with no events, confirming that all events up to its revision
+    /// have been sent. No notification is sent while the watch is catching up.
     pub fn request_progress(&self) {
         let _ = self.client.commands.send(Command::RequestProgress(self.watch));
     }
@@ -171,7 +172,7 @@ impl Watch {
         Poll::Ready(Some(Ok(delivery.response)))
     }
 
-    /// Says what was read, so that more may come.
+    /// Reports the consumed responses to the session so that it can grant more credit.
     fn report(&mut self) {
         let (stream_id, responses, credit) = self.read;
         self.read = (stream_id, 0, Credit::default());
@@ -197,7 +198,7 @@ impl Drop for Watch {
     }
 }
 
-/// The events of a [`Watch`], one by one.
+/// A stream of the individual events from a [`Watch`].
 #[derive(Debug)]
 pub struct Events {
     watch: Watch,
@@ -205,7 +206,7 @@ pub struct Events {
 }
 
 impl Events {
-    /// Waits for the next event; `None` after the end.
+    /// Waits for the next event. Returns `None` once the watch has terminated.
     pub async fn next(&mut self) -> Option<Result<Event>> {
         poll_fn(|context| self.poll(context)).await
     }

@@ -1,4 +1,5 @@
-//! ZMTP 3.0, as far as a DEALER needs it: bytes in, messages out, and back. It knows no socket.
+//! The subset of ZMTP 3.0 that a DEALER socket requires. This module converts between bytes and messages, and
+//! performs no I/O.
 //!
 //! ```text
 //! GREETING ──> HANDSHAKE ──> OPEN
@@ -8,7 +9,8 @@ use crate::error::ConnectFailure::{self, KeysRefused, WrongPort};
 use std::borrow::Cow;
 
 const GREETING_BYTES: usize = 64;
-/// Signature and version. ZMTP ignores the padding; the empty line in it makes an HTTP server answer at once.
+/// The ZMTP signature and version. The padding, which ZMTP ignores, includes a blank line so that an HTTP server
+/// responds immediately.
 const GREETING_START: &[u8] = b"\xff\r\n\r\n\0\0\0\0\x7f\x03\0";
 const NOT_NATIVE: &str =
     "the port does not speak the native protocol; it may be the etcd API (native default: 2382)";
@@ -19,14 +21,14 @@ const COMMAND: u8 = 4;
 const READY: &[u8] = b"\x05READY";
 const PEER_READY: &[u8] = b"\x05READY\x0bSocket-Type\0\0\0\x04PULL";
 const ERROR: &[u8] = b"\x05ERROR";
-/// What is read may lie before what is not, until it is this much.
+/// Number of consumed bytes that may accumulate at the front of the input buffer before they are discarded.
 const SLACK_BYTES: usize = 1 << 16;
 
-/// Why a connection cannot go on.
+/// A fatal connection error.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Broken {
     pub text: Cow<'static, str>,
-    /// Set if another connection would fail alike.
+    /// Set if reconnecting would fail in the same way.
     pub cause: Option<ConnectFailure>,
 }
 
@@ -44,13 +46,14 @@ fn broken<T>(reason: impl Into<Cow<'static, str>>) -> Result<T, Broken> {
     Err(Broken::new(reason))
 }
 
-/// How messages are protected. Without one they travel as they are.
+/// A security mechanism that protects messages. Without one, messages are sent in plaintext.
 pub trait Mechanism: Send {
-    /// Its name in the greeting.
+    /// Returns the mechanism name to send in the greeting.
     fn name(&self) -> &'static str;
-    /// The command that begins the handshake.
+    /// Returns the first command of the handshake.
     fn begin(&mut self) -> Vec<u8>;
-    /// Takes a command of the server; returns the next one of the client, `None` when all is said.
+    /// Processes a command from the server. Returns the client's next command, or `None` if the handshake is
+    /// complete.
     fn answer(&mut self, command: &[u8]) -> Result<Option<Vec<u8>>, Broken>;
     fn seal(&mut self, message: &[u8]) -> Vec<u8>;
     fn unseal(&mut self, sealed: &[u8]) -> Result<Vec<u8>, Broken>;
@@ -63,21 +66,22 @@ enum Stage {
     Open,
 }
 
-/// One end of a connection.
+/// The protocol state for one end of a connection.
 pub struct Zmtp {
     stage: Stage,
     mechanism: Option<Box<dyn Mechanism>>,
     /// Bytes to write to the socket.
     pub output: Vec<u8>,
     input: Vec<u8>,
-    /// How much of `input` has been read.
+    /// Number of bytes of `input` that have been consumed.
     position: usize,
     frame_bytes_max: usize,
-    /// Sends its READY after the other side's. A socket of the wrong type would otherwise close before naming it.
+    /// Whether to wait for the peer's READY before sending ours. Otherwise, an incompatible peer would disconnect
+    /// before revealing its socket type.
     pub listens_first: bool,
 }
 
-/// The properties of a DEALER without a routing id.
+/// Returns the handshake properties for a DEALER socket that has no routing id.
 pub fn metadata() -> Vec<u8> {
     [&b"\x0bSocket-Type\0\0\0\x06DEALER"[..], b"\x08Identity\0\0\0\0"].concat()
 }
@@ -88,17 +92,17 @@ impl Zmtp {
         Self { stage, mechanism, output, input, position: 0, frame_bytes_max, listens_first: false }
     }
 
-    /// Whether messages may be sent.
+    /// Returns whether the handshake is complete and messages can be sent.
     pub fn is_open(&self) -> bool {
         self.stage == Stage::Open
     }
 
-    /// Whether the other side has sent its greeting.
+    /// Returns whether the peer's greeting has been received.
     pub fn is_greeted(&self) -> bool {
         self.stage != Stage::Greeting
     }
 
-    /// Adds what the socket has brought.
+    /// Appends bytes received from the socket to the input buffer.
     pub fn receive(&mut self, bytes: &[u8]) {
         if self.position == self.input.len() {
             self.input.clear();
@@ -132,7 +136,7 @@ impl Zmtp {
         self.output.extend(body);
     }
 
-    /// Returns the next message, `None` if it is not there yet.
+    /// Returns the next message, or `None` if a complete message has not arrived yet.
     pub fn next(&mut self) -> Result<Option<Cow<'_, [u8]>>, Broken> {
         if self.stage == Stage::Greeting && !self.greet()? {
             return Ok(None);
@@ -159,7 +163,7 @@ impl Zmtp {
         }
     }
 
-    /// Takes the server's greeting; false: it is not there yet.
+    /// Processes the server's greeting. Returns false if the greeting has not fully arrived yet.
     fn greet(&mut self) -> Result<bool, Broken> {
         if self.input.first().is_some_and(|&first| first != 0xff) {
             return Err(Broken::caused(WrongPort, NOT_NATIVE));
@@ -179,7 +183,8 @@ impl Zmtp {
             };
             return Err(Broken::caused(KeysRefused, text));
         }
-        // Only now: a member that reads another mechanism closes the connection before it has named its own.
+        // Finish our greeting only after receiving the member's. A member that sees a different security mechanism
+        // disconnects before announcing its own.
         self.output.extend(expected.as_bytes());
         self.output.extend(&[0; GREETING_BYTES][GREETING_START.len() + expected.len()..]);
         self.position = GREETING_BYTES;
@@ -222,7 +227,7 @@ impl Zmtp {
         Ok(())
     }
 
-    /// Finds the next frame: its flags, where its body begins and where it ends.
+    /// Locates the next frame, and returns its flags and the start and end offsets of its body.
     fn frame(&self) -> Result<Option<(u8, usize, usize)>, Broken> {
         let rest = &self.input[self.position..];
         let Some(&flags) = rest.first() else {

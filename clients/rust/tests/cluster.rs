@@ -1,6 +1,8 @@
-//! Everything against a real cluster: `make run` in another terminal, then `cargo test --test cluster -- --ignored`.
+//! Integration tests against a real cluster. Start `make run` in another terminal, then run
+//! `cargo test --test cluster -- --ignored`.
 //!
-//! `ZETCD_ENDPOINTS` names other members. `ZETCD_MEMBER_KEYS` is a file with their public keys, for the feature `curve`.
+//! Set `ZETCD_ENDPOINTS` to use different members. With the `curve` feature, set `ZETCD_MEMBER_KEYS` to the path of
+//! a file containing their public keys.
 
 use std::time::Duration;
 use zetcd::compare::{create_revision, value};
@@ -24,7 +26,7 @@ fn client() -> Client {
     Client::with(options).expect("a client")
 }
 
-/// A name that no other run has used.
+/// Returns a name that is unique to this test run.
 fn unique(name: &str) -> String {
     let now = std::time::SystemTime::now().duration_since(std::time::UNIX_EPOCH);
     format!("rust/{name}/{}", now.expect("a clock").as_nanos())
@@ -94,7 +96,7 @@ async fn a_lock_has_one_owner_and_its_token_grows() -> Result<()> {
     assert!(next.fencing_token() > token && next.is_held());
     assert!(!fenced.await?.succeeded);
 
-    // Who does not want it any more leaves the queue.
+    // A contender that abandons its attempt must leave the queue.
     let mut third = Box::pin(one.lock(&name));
     tokio::select! {
         _ = &mut third => panic!("two owners"),
@@ -130,7 +132,7 @@ async fn one_lease_holds_a_lock_once() -> Result<()> {
 async fn a_dropped_lock_does_not_release_the_next_one() -> Result<()> {
     let (client, name) = (client(), unique("again"));
     let lease = client.lease(Duration::from_secs(600)).await?;
-    // A worker of tokio runs the task that was spawned last first.
+    // A tokio worker runs the most recently spawned task first.
     let rounds = tokio::spawn(async move {
         for _ in 0..10 {
             let _ = tokio::time::timeout(Duration::ZERO, lease.lock(&name)).await;

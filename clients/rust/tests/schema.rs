@@ -1,6 +1,6 @@
-//! Makes `src/messages.rs` from `protocol/schema.json`, and tests that they agree.
+//! Generates `src/messages.rs` from `protocol/schema.json`, and checks that the file is up to date.
 //!
-//! `ZETCD_WRITE=1 cargo test --test schema` writes the file anew.
+//! Run `ZETCD_WRITE=1 cargo test --test schema` to regenerate the file.
 
 use serde_json::Value;
 use std::fmt::Write;
@@ -9,7 +9,7 @@ const SCHEMA: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/../../protocol/schema
 const MESSAGES: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/src/messages.rs");
 
 const HEAD: &str = "\
-//! Every message, enumeration and error of the protocol.
+//! The protocol's messages, enums and errors.
 //!
 //! Made from `protocol/schema.json` by `ZETCD_WRITE=1 cargo test --test schema`: do not edit.
 
@@ -18,7 +18,7 @@ use crate::describe::{enumeration, messages, one_of, parts, requests};
 use crate::error::catalogue;
 ";
 
-/// Words that the schema writes as one.
+/// Rust spellings for compound names that have no word separator in the schema.
 const WORDS: [(&str, &str); 4] = [
     ("NOPUT", "NoPut"),
     ("NODELETE", "NoDelete"),
@@ -84,7 +84,7 @@ fn generate(schema: &Value) -> String {
     out + "}\n"
 }
 
-/// Messages, in an invocation of the macro that makes them.
+/// Generates the macro invocation that defines the given messages.
 fn group(kind: &str, messages: &[(&String, &Value)]) -> String {
     let mut out = format!("\n{kind}! {{\n");
     for (position, (name, described)) in messages.iter().enumerate() {
@@ -111,7 +111,7 @@ fn group(kind: &str, messages: &[(&String, &Value)]) -> String {
     out + "}\n"
 }
 
-/// The enumeration of messages that may stand in a field.
+/// Generates an enum of the message types that a field can contain.
 fn operations(schema: &Value, name: &str, about: &str, message: &str, field: &str) -> String {
     let mut out = format!("\none_of! {{\n    /// {about}\n    {name} {{\n");
     let fields = list(&schema["messages"][message]["fields"]);

@@ -1,4 +1,4 @@
-// Makes src/messages.ts, the types of all messages, from protocol/schema.json.
+// Generates the message types in src/messages.ts from protocol/schema.json.
 import { readFileSync, writeFileSync } from "node:fs";
 
 const schema = JSON.parse(readFileSync(new URL("../../../protocol/schema.json", import.meta.url), "utf8"));
@@ -9,14 +9,14 @@ const camel = (name) => name.replace(/_(.)/g, (_, letter) => letter.toUpperCase(
 const comment = (text, indent = "") => (text ? `${indent}/** ${text.replaceAll("*/", "* /")} */\n` : "");
 const lines = (entries) => entries.map((entry) => `  ${entry},\n`).join("");
 
-/** Names of the messages in a type, at any depth. */
+/** Returns the names of all messages that a type refers to, at any nesting depth. */
 function mentioned(type) {
   if (typeof type === "string" || type.enum) return [];
   if (type.message) return [type.message];
   return [type.array ?? type.nullable ?? type.one_of].flat().flatMap(mentioned);
 }
 
-/** Names of the messages that one side sends, with all their parts. */
+/** Returns the names of the messages that one side can send, including nested messages. */
 function reachable(side) {
   const found = new Set();
   const queue = frames.flatMap((frame) => frame[side] ?? []);
@@ -66,7 +66,7 @@ function schemaText(name) {
 
 const names = Object.keys(messages);
 const text = `// Made from protocol/schema.json by scripts/generate.js: change nothing here.
-// Numbers of sections are those of docs/protocol.md.
+// Section numbers refer to docs/protocol.md.
 /* eslint-disable */
 import type { Bytes, Int, MessageSchema } from "./schema.js";
 
@@ -82,18 +82,18 @@ ${names
     ...(received.has(name) ? [interfaceText(name, false)] : []),
   ])
   .join("\n")}
-/** The response to each request, by name. */
+/** Maps each request name to its response type. */
 export interface Responses {
 ${requests.map((each) => `  readonly ${each.request}: ${each.response};\n`).join("")}}
 
-/** What a server sends, by name. */
+/** The messages that a server can send, keyed by name. */
 export interface Messages {
 ${lines([...received].sort().map((name) => `readonly ${name}: ${name}`)).replaceAll(",\n", ";\n")}}
 
-/** Any request. */
+/** The union of all request types. */
 export type Request = ${requests.map((each) => each.request).join(" | ")};
 
-/** For each request the kind of its response, and whether it may be sent again if its outcome is unknown. */
+/** Each request's response kind, and whether the request can be resent after an unknown outcome. */
 export const REQUESTS: { readonly [Name in Request["kind"]]: { readonly response: string; readonly repeat: string } } = {
 ${lines(requests.map((each) => `${each.request}: { response: "${each.response}", repeat: "${each.repeat}" }`))}};
 
@@ -103,13 +103,13 @@ ${lines(names.map(schemaText))}};
 export const ENUMS: { readonly [name: string]: { readonly [value: string]: number } } = {
 ${lines(Object.entries(enums).map(([name, { values }]) => `${name}: ${JSON.stringify(values)}`))}};
 
-/** Numbers of the frame types. */
+/** The numeric code for each frame type. */
 export const FRAMES = {
 ${lines(frames.map((frame) => `${frame.name}: ${frame.type}`))}} as const;
 
 export const PROTOCOL = ${JSON.stringify(protocol)} as const;
 
-/** Errors by number: name, gRPC code, retry class, text. */
+/** Maps each error number to its name, gRPC code, retry class and message. */
 export const ERRORS = {
 ${lines(errors.map((each) => `${each.number}: ["${each.name}", ${each.code}, ${each.retry}, ${JSON.stringify(each.text)}]`))}} as const;
 `;

@@ -1,10 +1,10 @@
-/** Listens to the signals of users. */
+/** Helpers for handling caller-supplied abort signals. */
 import { setMaxListeners } from "node:events";
 
-/** Calls `listener` when `signal` is aborted; returns what ends that. */
+/** Calls `listener` when `signal` is aborted. Returns a function that removes the listener. */
 export function onAbort(signal: AbortSignal | undefined, listener: () => void): () => void {
   if (signal === undefined) return () => undefined;
-  // One signal may end many calls: Node.js would warn of a leak.
+  // One signal may be shared by many calls, so disable Node.js's listener leak warning.
   setMaxListeners(0, signal);
   signal.addEventListener("abort", listener, { once: true });
   return () => {
@@ -12,7 +12,7 @@ export function onAbort(signal: AbortSignal | undefined, listener: () => void): 
   };
 }
 
-/** Joins `waiting`, and resolves when it is called there, or when `signal` is aborted. */
+/** Adds a wake-up callback to `waiting`, and resolves when that callback is invoked or `signal` is aborted. */
 export function until(waiting: Set<() => void>, signal: AbortSignal): Promise<void> {
   return new Promise((resolve) => {
     const wake = (): void => {

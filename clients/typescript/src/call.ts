@@ -1,9 +1,9 @@
-/** One request, from the moment it is made until it has its answer. */
+/** Tracks the state of one request from submission to completion. */
 import { encodable, invalidArgument, unknownOutcome, ZetcdError } from "./errors.js";
 import { HEADER_BYTES, packFrame } from "./frame.js";
 import { FRAMES, REQUESTS, type AuthenticateRequest, type KeyValue, type Request } from "./messages.js";
 
-/** Requests that cannot overtake an abandoned write, or miss it. */
+/** Requests that do not wait for a fence, because their order relative to an abandoned write does not matter. */
 const UNORDERED: ReadonlySet<Request["kind"]> = new Set([
   "FenceRequest",
   "LeaseKeepAliveRequest",
@@ -13,36 +13,36 @@ const UNORDERED: ReadonlySet<Request["kind"]> = new Set([
 ]);
 
 /**
- * Invariants: `isSent` exactly if the current session may have carried it to the server. A call that is not
- * repeatable and was sent ends without a second attempt, unless the server itself said that nothing was done.
+ * Invariants: `isSent` is true if and only if the request may have reached the server in the current session. Once
+ * sent, a non-repeatable call is retried only if the server reports that it had no effect.
  */
 export class Call {
   readonly frame: Buffer;
   readonly response: string;
   readonly isRepeatable: boolean;
-  /** Who asks a member to give up its leadership wants to hear that it does not lead. */
+  /** False for a leadership transfer, because the caller needs to know if the member is not the leader. */
   readonly isRetried: boolean;
   readonly waitsForFence: boolean;
-  /** The client's own: no limit on calls refuses it. */
+  /** True for the client's internal fence requests, which are exempt from the limit on pending calls. */
   readonly isFence: boolean;
-  /** The request, if it is a log-in. */
+  /** A copy of the request, retained only for logins. */
   readonly login: AuthenticateRequest | undefined;
   requestId = 0;
   isSent = false;
   sentAt = 0;
   attempts = 0;
-  /** What PARTIAL frames have brought. */
+  /** The key-value pairs received so far in PARTIAL frames. */
   parts: KeyValue[] = [];
-  /** Why the last attempt did not succeed. */
+  /** The error from the most recent failed attempt. */
   lastError: ZetcdError | undefined;
-  /** Ends it at its deadline. */
+  /** The timer that fails the call when its deadline passes. */
   deadlineTimer: NodeJS.Timeout | undefined;
-  /** Sends it again after a pause. */
+  /** The timer that resends the request after a backoff delay. */
   retryTimer: NodeJS.Timeout | undefined;
 
   constructor(
     request: Request,
-    /** Milliseconds of `performance.now()`. */
+    /** The deadline in milliseconds, on the `performance.now()` clock. */
     readonly deadline: number,
     readonly resolve: (response: Record<string, unknown>) => void,
     readonly reject: (reason: unknown) => void,
@@ -61,13 +61,16 @@ export class Call {
     return this.frame.length - HEADER_BYTES;
   }
 
-  /** It has to be sent again: nothing was done, or nothing that matters. */
+  /** Marks the call for resending after an attempt that had no effect or is safe to repeat. */
   postpone(error: ZetcdError): void {
     this.isSent = false;
     this.lastError = error;
   }
 
-  /** The error if its time is over; `obstacle` says why nothing can be sent, if so. */
+  /**
+   * Returns the error to report when the deadline passes. `obstacle`, if set, is the reason why requests cannot be
+   * sent.
+   */
   expired(obstacle: ZetcdError | undefined): ZetcdError {
     if (this.isSent && !this.isRepeatable) return unknownOutcome("there was no answer in time");
     if (this.lastError !== undefined) return this.lastError;
@@ -76,7 +79,7 @@ export class Call {
   }
 }
 
-/** Whether sending a request twice does no more than sending it once. */
+/** Returns whether a request is idempotent. */
 export function isRepeatable(request: Request): boolean {
   if (request.kind !== "TxnRequest") return REQUESTS[request.kind].repeat === "always";
   return [...(request.success ?? []), ...(request.failure ?? [])].every((each) => each.kind === "RangeRequest");

@@ -1,4 +1,4 @@
-/** The one key that a lease has for a name, and its clean-up: docs/protocol.md, 15.5. */
+/** Manages and cleans up the single key that a lease uses for a given lock name. See docs/protocol.md, 15.5. */
 import { setTimeout as sleep } from "node:timers/promises";
 
 import { until } from "./abort.js";
@@ -10,24 +10,24 @@ import { messageOf } from "./log.js";
 import type { Settings } from "./options.js";
 import { compare, op } from "./requests.js";
 
-/** Milliseconds between two checks of a key that a late request may create. */
+/** Interval in milliseconds between checks for a key that a delayed request may still create. */
 const SWEEP_MS = 2000;
-/** Pause before a clean-up that failed is tried again: the first and the longest. */
+/** Initial and maximum delay before retrying a failed cleanup. */
 const RETRY_MS = [10, SWEEP_MS] as const;
 
-/** What leases and locks need of a client. */
+/** The client internals that leases and locks depend on. */
 export interface Context {
   readonly client: Client;
   readonly settings: Settings;
-  /** Those that are not lost, by id. */
+  /** The client's live leases, keyed by id. */
   readonly leases: Map<bigint, Lease>;
-  /** Rises whenever an abandoned write may still be executed. */
+  /** Returns a counter that increases whenever an abandoned write is left unfenced and may still be applied. */
   missedFences(): number;
 }
 
-/** The deletion of a key, which continues in the background while its lease lives. */
+/** Deletes a key, retrying in the background for as long as its lease is alive. */
 export class Cleanup {
-  /** Resolves when it has stopped: to true if the key is gone, to false if the lease or the client ended first. */
+  /** Resolves to true once the key has been deleted, or to false if the lease is lost or the client is closed first. */
   readonly done: Promise<boolean>;
   readonly #refusals = new Set<(error: unknown) => void>();
 
@@ -35,7 +35,7 @@ export class Cleanup {
     this.done = this.#run(settings, key, step, isOver);
   }
 
-  /** As `done`, but fails after `timeout` milliseconds, or at an error that a repetition will not fix soon. */
+  /** Like `done`, but rejects after `timeout` milliseconds or on an error that retrying is unlikely to resolve soon. */
   wait(timeout: number): Promise<boolean> {
     return new Promise((resolve, reject) => {
       const timer = setTimeout(() => {
@@ -71,18 +71,21 @@ export class Cleanup {
   }
 }
 
-/** Claims by lease, and by key in hexadecimal. */
+/** All claims, indexed by lease and then by hex-encoded key. */
 const claims = new WeakMap<Lease, Map<string, Claim>>();
 
-/** One attempt or one clean-up uses the key at a time. */
+/** Ensures that only one lock attempt or cleanup uses a key at a time. */
 export class Claim {
   readonly #context: Context;
   #state: "free" | "used" | "cleaning" = "free";
-  /** Who waits for a change of the state. */
+  /** Callbacks to invoke when the state changes. */
   readonly #waiting = new Set<() => void>();
-  /** A request to create the key had no certain answer. */
+  /** True if a request to create the key had an unknown outcome. */
   #isInDoubt = false;
-  /** The client's count from before that request. While it stays, the request was fenced. */
+  /**
+   * The client's missed-fence count at the time the key creation request was sent. If the count is unchanged, the
+   * request was fenced.
+   */
   #missedFences = 0;
   #sweep: NodeJS.Timeout | undefined;
 
@@ -94,7 +97,10 @@ export class Claim {
     this.#context = context;
   }
 
-  /** Reserves the key for an attempt. Without `isPatient` it returns undefined if another attempt has it. */
+  /**
+   * Reserves the key for a lock attempt. If another attempt is using the key and `isPatient` is false, returns
+   * undefined instead of waiting.
+   */
   static async take(
     context: Context,
     { lease, key }: Pick<Claim, "lease" | "key">,
@@ -113,12 +119,15 @@ export class Claim {
     }
   }
 
-  /** Notes that a request may create the key at any later time. */
+  /** Records that a delayed request may still create the key at any time. */
   readonly doubt = (): void => {
     this.#isInDoubt = true;
   };
 
-  /** Ends an attempt, and deletes its key if there may be one. `token` is its create revision, 0 if unknown. */
+  /**
+   * Finishes a lock attempt and deletes its key if the key may exist. `token` is the key's create revision, or 0 if
+   * unknown.
+   */
   leave(token: bigint): Cleanup {
     this.#state = "cleaning";
     const known = { token };
@@ -131,7 +140,10 @@ export class Claim {
     return cleanup;
   }
 
-  /** Deletes the key if it has this create revision. The condition makes the request harmless if it runs late. */
+  /**
+   * Deletes the key if it has the given create revision. Because the deletion is conditional, it is harmless if it is
+   * executed late.
+   */
   async remove(known: { token: bigint }, signal?: AbortSignal): Promise<void> {
     const [{ client }, { key }, options] = [this.#context, this, signal ? { signal } : {}];
     known.token ||= (await client.get(key, options))?.createRevision ?? 0n;
@@ -146,10 +158,10 @@ export class Claim {
     return this;
   }
 
-  /** Frees the key. If a late request may create it again, it is checked from time to time. */
+  /** Makes the key available again, and schedules periodic checks if a delayed request could recreate it. */
   #rest(isGone: boolean): void {
     this.#state = "free";
-    // The clean-up has waited for every pending fence.
+    // The cleanup has waited for all pending fences, so the count of missed fences is up to date.
     this.#isInDoubt &&= isGone && this.#context.missedFences() !== this.#missedFences;
     if (this.#isInDoubt) this.#sweep = setTimeout(() => this.leave(0n), SWEEP_MS).unref();
     else claims.get(this.lease)?.delete(this.key.toString("hex"));

@@ -1,4 +1,4 @@
-/** The calls that a user makes. */
+/** The public client API. */
 import { onAbort } from "./abort.js";
 import { Call } from "./call.js";
 import type { Context } from "./claim.js";
@@ -31,7 +31,7 @@ import type { Bytes } from "./schema.js";
 import { Session } from "./session.js";
 import { Watch } from "./watch.js";
 
-/** Milliseconds between two looks at whether a watched member has a leader. */
+/** Interval in milliseconds between checks that the member serving a watch has a leader. */
 const LEADER_CHECK_MS = 3000;
 
 export interface WatchOptions
@@ -40,16 +40,17 @@ export interface WatchOptions
     CallOptions,
     Omit<WatchCreateRequest, "kind" | "streamId" | "watchId" | "key" | "rangeEnd" | "fragment"> {
   /**
-   * Looks every 3 s whether the member has a leader, and goes on with another member if not. Without it a watch on a
-   * member that was cut off is silent until the member is back.
+   * If true, the client checks every 3 s that the member has a leader, and fails over if it does not. Without this
+   * option, a watch on a partitioned member receives no events until the member rejoins the cluster.
    */
   readonly requireLeader?: boolean;
 }
 
 /**
- * A client of a cluster. It connects with the first call, and goes on with another member when one is lost.
- * Keys and values are given as text or bytes, and returned as `Buffer`; 64-bit numbers are returned as `bigint`.
- * Every call fails with a `ZetcdError`, which says whether a change may have happened.
+ * A client for a zetcd cluster. It connects on the first call, and fails over to another member if the connection is
+ * lost. Keys and values can be passed as strings or bytes, and are returned as `Buffer` objects. 64-bit integers are
+ * returned as `bigint`. Failed calls reject with a `ZetcdError`, which indicates whether a write may have been
+ * applied.
  */
 export class Client {
   readonly #settings: Settings;
@@ -63,30 +64,31 @@ export class Client {
     this.#context = { client: this, settings: this.#settings, leases: new Map(), missedFences };
   }
 
-  /** The member in use, or the last one. */
+  /** The endpoint of the current or most recently used member. */
   get endpoint(): string {
     return this.#session.connector.endpoint;
   }
 
-  /** Id of the cluster; undefined before the first answer. */
+  /** The cluster id, or undefined until the first response has been received. */
   get clusterId(): bigint | undefined {
     return this.#session.connector.welcome?.clusterId;
   }
 
   /**
-   * Whether a write with an unknown outcome is fenced: it has happened before the client's next write or linearizable
-   * read, or it never will. That needs zetcd 0.3.0 on every member. False until the client has connected.
+   * Whether writes with an unknown outcome are fenced. A fenced write is applied either before the client's next
+   * write or linearizable read, or not at all. Fencing requires zetcd 0.3.0 or later on every member. This is false
+   * until the client has connected.
    */
   get hasFence(): boolean {
     return this.#session.fence.isAvailable;
   }
 
-  /** One key, or undefined if it does not exist. */
+  /** Reads a single key. Resolves to undefined if the key does not exist. */
   async get(key: Bytes, options: GetOptions & CallOptions = {}): Promise<KeyValue | undefined> {
     return (await this.call(op.get(key, options), options)).kvs[0];
   }
 
-  /** The keys of a range, and the revision that they show. */
+  /** Reads a range of keys. The response includes the revision at which they were read. */
   async range(key: Bytes, options: GetOptions & KeyRange & CallOptions = {}): Promise<RangeResponse> {
     return this.call(op.get(key, options), options);
   }
@@ -95,7 +97,7 @@ export class Client {
     return this.call(op.put(key, value, options), options);
   }
 
-  /** Writes a key that is deleted after `ttl` seconds, unless it is written again. */
+  /** Writes a key that expires after `ttl` seconds unless it is written again. */
   async putWithTtl(key: Bytes, value: Bytes, ttl: number, options: CallOptions = {}): Promise<PutTTLResponse> {
     return this.call({ kind: "PutTTLRequest", key, value, ttl }, options);
   }
@@ -108,7 +110,7 @@ export class Client {
     return this.call(op.txn(txn), options);
   }
 
-  /** Begins a watch; resolves once the server has it, so that every later change is seen. */
+  /** Starts a watch. Resolves once the server has created the watch, so no later change can be missed. */
   async watch(key: Bytes, options: WatchOptions = {}): Promise<Watch> {
     const { timeout = this.#settings.timeout, signal, requireLeader = false, prefix, rangeEnd, ...rest } = options;
     const range = keysOf(key, { ...(prefix && { prefix }), ...(rangeEnd !== undefined && { rangeEnd }) });
@@ -119,41 +121,44 @@ export class Client {
     return watch;
   }
 
-  /** Grants a lease and renews it until it is revoked. */
+  /** Grants a lease and keeps it alive until it is revoked. */
   lease(ttl: number, options: CallOptions = {}): Promise<Lease> {
     return Lease.grant(this.#context, ttl, options);
   }
 
-  /** Waits until this process owns `name`. */
+  /** Acquires the lock `name`, waiting until it becomes available. */
   async lock(name: Bytes, options: LockOptions = {}): Promise<Lock> {
     const contender = await Contender.enter(this.#context, name, options);
     return new Lock(contender, (await contender.win("", true, options.signal)) ?? 0n);
   }
 
-  /** Owns `name` if nobody else does; otherwise undefined. */
+  /** Acquires the lock `name` if it is available. Otherwise, resolves to undefined. */
   async tryLock(name: Bytes, options: LockOptions = {}): Promise<Lock | undefined> {
     const contender = await Contender.enter(this.#context, name, options);
     const token = await contender.win("", false, options.signal);
     return token === undefined ? undefined : new Lock(contender, token);
   }
 
-  /** Waits until this process leads the election `name`; `value` is what it says to others. */
+  /** Waits until this process becomes the leader of the election `name`, and publishes `value` to observers. */
   async campaign(name: Bytes, value: Bytes, options: LockOptions = {}): Promise<Leadership> {
     const contender = await Contender.enter(this.#context, name, options);
     return new Leadership(contender, (await contender.win(value, true, options.signal)) ?? 0n);
   }
 
-  /** The leader of an election, with what it says; undefined if nobody leads. */
+  /** Returns the key and value of an election's current leader, or undefined if there is no leader. */
   leader(name: Bytes, options: CallOptions = {}): Promise<KeyValue | undefined> {
     return findLeader(this, name, options);
   }
 
-  /** The leader of an election, now and whenever it or what it says changes; undefined while nobody leads. */
+  /**
+   * Yields an election's current leader, and yields again whenever the leader or its value changes. Yields undefined
+   * when there is no leader.
+   */
   observe(name: Bytes, options: CallOptions = {}): AsyncGenerator<KeyValue | undefined, undefined> {
     return observe(this, name, options);
   }
 
-  /** Any request of the protocol, such as `{ kind: "MemberListRequest" }`. */
+  /** Sends an arbitrary protocol request, such as `{ kind: "MemberListRequest" }`. */
   call<R extends Request>(request: R, options: CallOptions = {}): Promise<Responses[R["kind"]]> {
     return new Promise((resolve, reject) => {
       const { timeout = this.#settings.timeout, signal } = options;
@@ -182,7 +187,10 @@ export class Client {
     });
   }
 
-  /** Ends the session. Calls without an answer fail, watches end. Writes that are not fenced by then may still happen. */
+  /**
+   * Closes the session, failing pending calls and closing all watches. Writes that have not been fenced yet may still
+   * be applied.
+   */
   close(): void {
     this.#session.close();
   }
@@ -203,7 +211,7 @@ export class Client {
           leaderless = leader === 0n ? leaderless + 1 : 0;
           if (leaderless >= 2) this.#session.leave("it has no leader");
         },
-        // A member that does not answer is left for other reasons.
+        // Ignore errors, because failover from an unresponsive member is handled elsewhere.
         () => undefined,
       );
     }, LEADER_CHECK_MS).unref();

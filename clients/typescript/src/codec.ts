@@ -1,9 +1,9 @@
-/** Converts messages between objects and bytes. It is driven by the schema: a new message needs no code. */
+/** Encodes and decodes messages. The codec is driven by the schema, so new message types require no code changes. */
 import { ENUMS, MESSAGES } from "./messages.js";
 import { CodecError, Reader, Writer } from "./msgpack.js";
 import type { FieldType } from "./schema.js";
 
-/** Levels of transactions in one another that are read; a server allows 32, unless it is told otherwise. */
+/** Maximum nesting depth when decoding. By default, a server allows 32 levels of nested transactions. */
 const DEPTH_MAX = 200;
 const INT64_MAX = 2n ** 63n - 1n;
 
@@ -18,7 +18,7 @@ interface FieldCoder {
   readonly name: string;
   readonly coder: Coder;
   readonly isRequired: boolean;
-  /** What the field is if it is left out. */
+  /** The value to use if the field is omitted. */
   readonly fallback: unknown;
 }
 
@@ -84,7 +84,7 @@ function enumeration(name: string): Coder {
       if (number === undefined) throw mismatch(`one of ${[...values.keys()].join(", ")}`, value);
       writer.int(number);
     },
-    // A value that a later version has added is its number as a text.
+    // Unknown values from newer protocol versions are returned as numeric strings.
     read(reader) {
       const number = reader.int();
       return names.get(number) ?? String(number);
@@ -117,7 +117,7 @@ function nullable(coder: Coder): Coder {
   };
 }
 
-/** An integer or bytes: the operand of a comparison. */
+/** Encodes and decodes a comparison operand, which is either an integer or a byte string. */
 const operand: Coder = {
   write(writer, value) {
     (typeof value === "number" || typeof value === "bigint" ? int : bin).write(writer, value);
@@ -152,7 +152,7 @@ class MessageCoder implements Coder {
     this.#tag = MESSAGES[name]?.tag ?? null;
   }
 
-  /** Made at the first use, because messages contain one another. */
+  /** The field coders. They are created lazily because message types can be recursive. */
   get #all(): readonly FieldCoder[] {
     this.#fields ??= (MESSAGES[this.#name]?.fields ?? []).map(([name, type, fallback]) => {
       const coder = coderOf(type);
@@ -198,7 +198,7 @@ class MessageCoder implements Coder {
   }
 }
 
-/** One of several tagged messages. */
+/** Encodes and decodes a field that can hold one of several tagged message types. */
 class Union implements Coder {
   readonly #names: ReadonlySet<string>;
 
@@ -235,7 +235,7 @@ function messageCoder(name: string): MessageCoder {
   return coder;
 }
 
-/** A default of the schema as a value of the client. */
+/** Converts a default value from the schema to the client's representation. */
 function defaultOf(type: FieldType, fallback: unknown): unknown {
   if (fallback === undefined || fallback === null) return fallback;
   if (type === "bin") return Buffer.alloc(0);
@@ -254,14 +254,14 @@ function mismatch(expected: string, value: unknown): CodecError {
   return new CodecError(`expected ${expected}, not ${value === null ? "null" : typeof value}`);
 }
 
-/** Bytes of a message, behind `headerBytes` that are left free. */
+/** Encodes a message, reserving `headerBytes` bytes at the start of the buffer. */
 export function encode(name: string, message: object, headerBytes = 0): Buffer {
   writer.begin(headerBytes);
   messageCoder(name).write(writer, message);
   return writer.finish();
 }
 
-/** The message in `buffer` from `start` on; throws `CodecError` if it is none, or another one. */
+/** Decodes the message at offset `start` in `buffer`. Throws `CodecError` if it is malformed or has the wrong type. */
 export function decode(name: string, buffer: Buffer, start = 0): Record<string, unknown> {
   const reader = new Reader(buffer, start);
   const message = messageCoder(name).read(reader, 0);

@@ -1,8 +1,9 @@
 /**
- * One ZeroMQ socket to one member, and why it ends.
+ * Manages a single ZeroMQ connection to a member, and reports why the connection was lost.
  *
- * ZeroMQ never connects again by itself: a new connection is a new session, which only `Session` begins.
- * It is given addresses, never names: looking up a name would hold up its other sockets.
+ * ZeroMQ's automatic reconnection is not used, because each connection is a new session and only `Session` starts
+ * sessions. Host names are resolved before they are passed to ZeroMQ, where a DNS lookup would block its other
+ * sockets.
  */
 import { lookup } from "node:dns/promises";
 
@@ -12,21 +13,24 @@ import { messageOf } from "./log.js";
 import type { Settings } from "./options.js";
 import { probe, type Diagnosis } from "./probe.js";
 
-/** A longer frame ends the connection. */
+/** Maximum frame size. Receiving a larger frame closes the connection. */
 const FRAME_BYTES_MAX = 2 ** 30;
-/** Frames that may wait unread beyond those that the member owes: pings, parts of ranges, late answers. */
+/** Extra receive queue capacity beyond the expected responses, for pings, partial ranges and late responses. */
 const SPARE_FRAMES = 4096;
-/** Frames that may be read before the limit of the queue must move. */
+/** Number of frames to read between updates of the receive queue limit. */
 const LIMIT_STEP = 4096;
-/** The limit counts all frames of a connection in 31 bits. These two keep it within them. */
+/** The queue limit is a 31-bit value that counts all frames on a connection. These caps keep it from overflowing. */
 const CONNECTION_FRAMES_MAX = 2_000_000_000;
 const OWED_FRAMES_MAX = 100_000_000;
-/** Time that a farewell has to leave the process. */
+/** Time allowed for sending the final GOAWAY frame after the socket is closed. */
 const LINGER_MS = 50;
 
-/** A handshake that takes longer is probed. */
+/** Probe the endpoint if the handshake takes longer than this. */
 const PROBE_AFTER_MS = 250;
-/** Closed handshakes in a row that show a wrong key. A member that stops closes only one. */
+/**
+ * Number of consecutive aborted handshakes after which the client assumes a key mismatch. A member that is shutting
+ * down aborts only one.
+ */
 const FAILURES_MIN = 3;
 
 const UNKNOWN_CLIENT: Diagnosis = {
@@ -41,10 +45,10 @@ const UNKNOWN_SERVER: Diagnosis = {
 };
 
 /**
- * The limit of the queue for the next `LIMIT_STEP` frames: docs/protocol.md, 2.3.
+ * Returns the receive queue limit for the next `LIMIT_STEP` frames. See docs/protocol.md, 2.3.
  *
- * libzmq can abort when it resumes a connection whose queue was full. It resumes when half of the limit has been read,
- * so that half must not lie within the step.
+ * libzmq can abort when it resumes a connection whose queue was full. It resumes once the number of frames read
+ * reaches half of the limit, so that point must not fall within the next `LIMIT_STEP` frames.
  */
 function queueLimit(read: number, owed: number): number {
   const end = read + LIMIT_STEP;
@@ -53,27 +57,30 @@ function queueLimit(read: number, owed: number): number {
 }
 
 export interface Listener {
-  /** A frame has come. */
+  /** Called when a frame is received. */
   frame(frame: Buffer): void;
-  /** The connection has ended. With a diagnosis it would end in the same way again. */
+  /** Called when the connection is lost. A diagnosis is given if reconnecting would fail in the same way. */
   lost(reason: string, diagnosis?: Diagnosis): void;
 }
 
-/** What a session needs of a connection. */
+/** The connection interface that a session depends on. */
 export interface Link {
-  /** `owed`: frames that the member may send once it has this one. The queue gets room for them. */
+  /**
+   * Sends a frame. `owed` is the number of frames that the member may send after receiving it, and the receive queue is
+   * sized to hold them.
+   */
   send(frame: Buffer, owed?: number): void;
-  /** Ends it; the listener hears nothing more. */
+  /** Closes the connection. The listener receives no further callbacks. */
   close(): void;
 }
 
-/** Makes connections, and remembers which addresses and keys have not worked. */
+/** Creates connections and tracks which addresses and keys have failed. */
 export class Dialer {
   readonly #keys: Settings["keys"];
   #keysCount = 1;
-  /** Connections to each endpoint that failed before the member had said anything. */
+  /** For each endpoint, the number of connections that failed before any frame was received. */
   readonly #failures = new Map<string, number>();
-  /** Handshakes in a row that each endpoint has closed. */
+  /** For each endpoint, the number of consecutive handshakes that it has aborted. */
   readonly #closedHandshakes = new Map<string, number>();
 
   constructor(keys: Settings["keys"]) {
@@ -88,7 +95,10 @@ export class Dialer {
     return new Connection(endpoint, listener, this);
   }
 
-  /** One address of the endpoint: the next one after each key has failed. */
+  /**
+   * Resolves an endpoint to one of its addresses. Moves on to the next address once all server keys have been tried
+   * without success.
+   */
   async address(endpoint: string): Promise<string> {
     const [, host = "", port = ""] = /^tcp:\/\/(.*):(\d+)$/.exec(endpoint) ?? [];
     if (host === "") return endpoint;
@@ -114,7 +124,10 @@ export class Dialer {
     this.#closedHandshakes.delete(endpoint);
   }
 
-  /** Notes a handshake that the member has closed without a reason; has a diagnosis once every key has failed. */
+  /**
+   * Records that the member aborted a handshake without giving a reason. Returns a diagnosis once all server keys have
+   * been tried without success.
+   */
   handshakeClosed(endpoint: string): Diagnosis | undefined {
     const count = (this.#closedHandshakes.get(endpoint) ?? 0) + 1;
     this.#closedHandshakes.set(endpoint, count);
@@ -138,7 +151,7 @@ class Connection implements Link {
   #isClosed = false;
   #isProven = false;
   #read = 0;
-  /** The most frames that the member has owed at once. */
+  /** Peak number of frames expected from the member at any one time. */
   #owedPeak = 0;
 
   constructor(endpoint: string, listener: Listener, dialer: Dialer) {
@@ -173,11 +186,12 @@ class Connection implements Link {
     if (this.#isClosed) return;
     const socket = new Dealer({
       linger: LINGER_MS,
-      // Never, in effect. With -1 ZeroMQ drops unread frames, such as GOAWAY, when the connection ends.
+      // This effectively disables reconnection. Using -1 instead would make ZeroMQ drop unread frames, such as
+      // GOAWAY, on disconnect.
       reconnectInterval: 2 ** 29,
       maxMessageSize: FRAME_BYTES_MAX,
       receiveHighWaterMark: queueLimit(0, this.#owedPeak),
-      // What may be sent is bounded by the server's limit of unanswered requests.
+      // The send queue needs no limit, because the server's cap on in-flight requests already bounds it.
       sendHighWaterMark: 0,
       tcpKeepalive: 1,
       ipv6: address.includes("["),
@@ -197,7 +211,7 @@ class Connection implements Link {
     try {
       for (let next = this.#outbox.shift(); next !== undefined; next = this.#outbox.shift()) await socket.send(next);
     } catch {
-      // The socket was closed, or is about to be: whoever listens to it learns why.
+      // The socket is closed or closing. The reason is reported to the listener separately.
     } finally {
       this.#isSending = false;
     }
@@ -234,7 +248,7 @@ class Connection implements Link {
         } else if (type === "close") {
           this.#end("the connection was refused");
         } else if (type === "disconnect" && hasShaken) {
-          // What came before the end is read before it.
+          // Defer the disconnect so that frames that have already arrived are read first.
           setImmediate(this.#end, "the connection was lost");
         } else if (type === "disconnect" || type.startsWith("handshake:error")) {
           await this.#handshakeFailed(address);
@@ -254,7 +268,10 @@ class Connection implements Link {
     this.#end(diagnosis?.reason ?? reason, diagnosis);
   }
 
-  /** Ends the connection if a probe shows why it cannot work; says whether it has ended. */
+  /**
+   * Probes the endpoint and closes the connection if the probe finds a problem. Returns whether the connection is
+   * closed.
+   */
   async #probe(address: string): Promise<boolean> {
     const diagnosis = await probe(address, this.#dialer.hasKeys, this.#closed.signal);
     if (diagnosis !== undefined) this.#end(diagnosis.reason, diagnosis);

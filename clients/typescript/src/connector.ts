@@ -1,5 +1,5 @@
 /**
- * Keeps a session with some member while one is wanted.
+ * Maintains a session with one of the members for as long as the client needs one.
  *
  *     idle ──wanted──> connecting ──WELCOME──> open
  *      ^                 │ ^                    │
@@ -14,52 +14,52 @@ import { FRAMES, type GoAway, type Welcome } from "./messages.js";
 import { CodecError } from "./msgpack.js";
 import type { Settings } from "./options.js";
 
-/** Clients of a member that stops come to the others within this time. */
+/** When a member shuts down, its clients spread their reconnects over this interval. */
 const SPREAD_MS = 100;
-/** The longest time for which a member is believed that it wants to be left alone. */
+/** Upper bound on the reconnect delay that a member can request. */
 const AWAY_MS_MAX = 10_000;
-/** Pause after every member has failed once: the first and the longest. */
+/** Initial and maximum delay after every member has been tried without success. */
 const PAUSE_MS = [50, 1000] as const;
 
 export interface Owner {
-  /** Whether anything needs a session. */
+  /** Whether there is pending work that requires a session. */
   readonly isWanted: boolean;
-  /** Text for HELLO. */
+  /** The auth token to send in HELLO. */
   readonly token: string;
-  /** Names for HELLO. */
+  /** The feature names to send in HELLO. */
   readonly features: readonly string[];
   opened(welcome: Welcome): void;
-  /** A frame that is not about the session itself. */
+  /** Called for each frame that is not a session control frame. */
   received(type: number, id: number, frame: Buffer): void;
-  /** The session is over: nothing that was sent in it will be answered. */
+  /** Called when the session closes. Outstanding requests will not receive a response. */
   ended(error: ZetcdError, firstUnreadId: number): void;
-  /** No member will ever have this client. */
+  /** Called when every member has permanently rejected this client. */
   excluded(error: ZetcdError): void;
 }
 
 export interface EndOptions {
-  /** Milliseconds to wait at least. */
+  /** Minimum delay before reconnecting, in milliseconds. */
   readonly pause?: number;
-  /** Whether to go on with another member; true. */
+  /** Whether to reconnect to a different member. Defaults to true. */
   readonly moves?: boolean;
-  /** Whether this member would answer the same again. */
+  /** Whether reconnecting to this member would fail in the same way. */
   readonly isFinal?: boolean;
-  /** Whether the member did nothing wrong. */
+  /** Whether the client, rather than the member, caused the session to close. */
   readonly isOwnFault?: boolean;
-  /** The member has not read the requests from this id on; 0 = it has not said so. */
+  /** The id of the first request that the member did not read, or 0 if the member did not report it. */
   readonly firstUnreadId?: number;
 }
 
 export class Connector {
   state: "idle" | "connecting" | "open" | "paused" | "closed" = "idle";
   welcome: Welcome | undefined;
-  /** The member in use, or the last one. */
+  /** The endpoint of the current or most recently used member. */
   endpoint = "";
-  /** Why the last session ended. */
+  /** The reason why the most recent session closed. */
   lastError: ZetcdError | undefined;
-  /** Sessions that ended since anything was answered. */
+  /** Number of sessions that have closed since the last successful response. */
   failures = 0;
-  /** When the session began, and when the member was heard last. */
+  /** The times at which the session was opened and at which the latest frame was received. */
   openedAt = 0;
   heardAt = 0;
   readonly #settings: Settings;
@@ -67,9 +67,9 @@ export class Connector {
   readonly #owner: Owner;
   #link: Link | undefined;
   #position = 0;
-  /** Members that will never have us. */
+  /** The members that have permanently rejected this client. */
   readonly #refusals = new Set<string>();
-  /** When members that went away want to be asked again. */
+  /** For each member that has sent GOAWAY, the earliest time to reconnect. */
   readonly #awayUntil = new Map<string, number>();
   #timer: NodeJS.Timeout | undefined;
   #timerDue = 0;
@@ -84,12 +84,12 @@ export class Connector {
     this.#link?.send(frame, owed);
   }
 
-  /** Something needs a session. */
+  /** Signals that a session is needed, and starts connecting if the connector is idle. */
   want(): void {
     if (this.state === "idle") this.#connect();
   }
 
-  /** Gives the session up, and begins another one if it is wanted. */
+  /** Closes the current session, and starts a new one if there is pending work. */
   end(error: ZetcdError, options: EndOptions = {}): void {
     const { pause = 0, moves = true, isFinal = false, isOwnFault = false, firstUnreadId = 0 } = options;
     const { endpoints, log } = this.#settings;
@@ -117,7 +117,7 @@ export class Connector {
     else this.#connect();
   }
 
-  /** Ends the session if this process has slept for so long that the member may have ended it. */
+  /** Closes the session if this process has been paused long enough that the member may have expired the session. */
   leaveIfStale(): void {
     if (this.state !== "open" || now() - this.heardAt < this.#deadAfter - this.#pingInterval / 2) return;
     this.end(notConnected("this process was not running for too long"), { moves: false, isOwnFault: true });
@@ -154,7 +154,8 @@ export class Connector {
         if (isCurrent()) this.#receive(frame);
       },
       lost: (reason, diagnosis) => {
-        // A running program outlasts a change of keys, and a proxy that answers for a member that is down.
+        // If the client has connected before, only an explicit rejection is final. Other failures may be temporary,
+        // such as a key rotation or a proxy responding for a member that is down.
         const isFinal = diagnosis !== undefined && (diagnosis.isStated || this.welcome === undefined);
         if (isCurrent()) this.end(notConnected(reason, diagnosis?.problem, !isFinal), { isFinal });
       },
@@ -209,7 +210,7 @@ export class Connector {
     this.end(notConnected(`${this.endpoint} went away: ${reason}`), { pause, firstUnreadId: Number(firstUnreadId) });
   }
 
-  /** The member has no session for us, or wants none. */
+  /** Handles a member refusing to open a session, or no longer recognizing the current one. */
   #refused(frame: Buffer): void {
     const refusal = refusalOf(bodyOf(frame, "ErrorBody"));
     const isFinal = this.state === "connecting" && refusal.retry === "never";
@@ -225,7 +226,7 @@ export class Connector {
       this.send(packFrame(FRAMES.PING, 0));
       this.#schedule(Math.min(this.#pingInterval, this.#deadAfter - silence), this.#checkLiveness);
     } else if (time - this.#timerDue > this.#pingInterval / 2) {
-      // This process was held up: first it reads what has come meanwhile.
+      // This process was stalled, so read any frames that arrived in the meantime before giving up on the member.
       this.#schedule(10, this.#checkLiveness);
     } else {
       this.end(notConnected(`${this.endpoint} was silent for ${Math.round(silence)} ms`));
@@ -251,7 +252,7 @@ export function now(): number {
   return performance.now();
 }
 
-/** A pause that doubles with each attempt, half of it random. */
+/** Returns a backoff delay that doubles with each attempt. Half of the delay is random jitter. */
 export function backoff([first, longest]: readonly [number, number], attempts: number): number {
   return Math.min(first * 2 ** Math.min(attempts, 30), longest) * (0.5 + 0.5 * Math.random());
 }

@@ -1,16 +1,27 @@
-/** What a user learns of a failure: why, whether to try again, and whether a change may have happened. */
+/**
+ * Error types, which report why a call failed, whether it can be retried, and whether a write may have been applied.
+ */
 import { ERRORS, type ErrorBody } from "./messages.js";
 import { CodecError } from "./msgpack.js";
 
 type Entry = (typeof ERRORS)[keyof typeof ERRORS];
 
-/** Names of the errors: those of docs/protocol.md, section 8.2, as in schema.json, and those of the client itself. */
+/**
+ * Error names. These include the protocol errors from docs/protocol.md, section 8.2, spelled as in schema.json, and the
+ * client's own errors.
+ */
 export type ErrorReason = Entry[0] | "NotConnected" | "ClientClosed" | "TooManyCalls" | "Unknown";
 
-/** `unknown`: a change may have happened; look before you repeat it. `none`: nothing was changed. */
+/**
+ * The effect of a failed call. `unknown` means that a write may have been applied, so check before retrying. `none`
+ * means that nothing was changed.
+ */
 export type Outcome = "none" | "unknown";
 
-/** Why there is no session: an endpoint does not speak the native protocol, or the keys do not fit. */
+/**
+ * A configuration problem that prevents connecting: an endpoint does not speak the native protocol, or the keys do not
+ * match.
+ */
 export type Problem = "WrongPort" | "KeysRefused";
 
 export interface ErrorDetails {
@@ -22,20 +33,20 @@ export interface ErrorDetails {
   readonly cause?: unknown;
 }
 
-/** Every failure of the client. */
+/** The base class for all client errors. */
 export class ZetcdError extends Error {
   override readonly name: string = "ZetcdError";
-  /** Which error it is, for programs. */
+  /** A machine-readable name that identifies the error. */
   readonly reason: ErrorReason;
-  /** With the reason "NotConnected": what is wrong with the options of the client, if that is known. */
+  /** The configuration problem that prevented connecting, if known. Set only when `reason` is "NotConnected". */
   readonly problem: Problem | undefined;
-  /** Whether a change may have happened. */
+  /** Indicates whether a write may have been applied. */
   readonly outcome: Outcome;
-  /** Whether the same call may simply be made again later. Never true if the outcome is unknown. */
+  /** Whether the call can safely be retried later. Always false if the outcome is unknown. */
   readonly retryable: boolean;
-  /** The gRPC status code that etcd has for it. */
+  /** The gRPC status code that etcd uses for this error. */
   readonly code: number;
-  /** Its number in the protocol; 0 if the client itself gave up. */
+  /** The protocol error number, or 0 if the error originated in the client. */
   readonly number: number;
 
   constructor(reason: ErrorReason, message: string, details: ErrorDetails = {}) {
@@ -49,12 +60,12 @@ export class ZetcdError extends Error {
   }
 }
 
-/** A watch ended because history that it still needed was compacted. */
+/** Thrown when a watch cannot continue because the history that it needs has been compacted. */
 export class WatchCompactedError extends ZetcdError {
   override readonly name = "WatchCompactedError";
 
   constructor(
-    /** The first revision at which a new watch can start. */
+    /** The oldest revision at which a new watch can start. */
     readonly compactRevision: bigint,
   ) {
     super("Compacted", `the history is gone; a new watch can start at revision ${compactRevision}`, { code: 11 });
@@ -67,7 +78,7 @@ export const UNAUTHENTICATED = 16;
 
 export type Retry = "safe" | "ambiguous" | "never";
 
-/** An ERR of a server. */
+/** An error that a server sent in an ERR frame. */
 export interface Refusal {
   readonly reason: ErrorReason;
   readonly retry: Retry;
@@ -80,7 +91,7 @@ const known = new Map(Object.entries(ERRORS).map(([number, entry]) => [Number(nu
 const byText = new Map([...known].map(([number, entry]) => [entry[3] as string, number]));
 const RETRIES = ["safe", "ambiguous", "never"] as const;
 
-/** What an ERR says; it is recognised by its number, then by its text. */
+/** Interprets the body of an ERR frame. The error is looked up by number, falling back to its text. */
 export function refusalOf(body: ErrorBody): Refusal {
   const number = known.has(Number(body.number)) ? Number(body.number) : (byText.get(body.text) ?? 0);
   return {
@@ -92,19 +103,22 @@ export function refusalOf(body: ErrorBody): Refusal {
   };
 }
 
-/** The error of a call that was refused and changed nothing. */
+/** Creates the error for a call that was rejected and had no effect. */
 export function refused(refusal: Refusal): ZetcdError {
   const { reason, message, code, number } = refusal;
   return new ZetcdError(reason, message, { code, number, retryable: refusal.retry !== "never" });
 }
 
-/** The error of a mutation that may have happened. */
+/** Creates the error for a write that may or may not have been applied. */
 export function unknownOutcome(message: string, cause?: Refusal): ZetcdError {
   const { code = UNAVAILABLE, number = 0, reason = "UnknownOutcome" as const } = cause ?? {};
   return new ZetcdError(reason, `the outcome is unknown: ${message}`, { code, number, outcome: "unknown" });
 }
 
-/** Why the server ended a watch: the reason is etcd's text, perhaps behind that of gRPC. */
+/**
+ * Creates the error for a watch that the server canceled. `cancelReason` is etcd's error text, possibly with a gRPC
+ * prefix.
+ */
 export function watchEnded(cancelReason: string): ZetcdError {
   const text = cancelReason.split(" desc = ").at(-1) ?? "";
   const entry = known.get(byText.get(text) ?? 0);
@@ -124,7 +138,9 @@ export function invalidArgument(message: string, cause?: unknown): ZetcdError {
   return new ZetcdError("InvalidArgument", message, { code: 3, cause });
 }
 
-/** What `encode` returns; says which field of which message is at fault if it cannot be encoded. */
+/**
+ * Returns the result of `encode`. If encoding fails, throws an error that identifies the offending message and field.
+ */
 export function encodable<T>(name: string, encode: () => T): T {
   try {
     return encode();

@@ -1,4 +1,4 @@
-/** Keeps the writes that the client has given up on from being executed later: docs/protocol.md, 15.6. */
+/** Prevents the client's abandoned writes from being applied later. See docs/protocol.md, 15.6. */
 import { Call } from "./call.js";
 import { backoff, now } from "./connector.js";
 import { UNAUTHENTICATED, ZetcdError } from "./errors.js";
@@ -7,24 +7,27 @@ import type { Welcome } from "./messages.js";
 import type { Settings } from "./options.js";
 
 export const FENCE_FEATURE = "fence";
-/** Pause before a fence that failed is sent again: the first and the longest. */
+/** Initial and maximum delay before retrying a failed fence request. */
 const RETRY_MS = [10, 500] as const;
 
 export interface Sender {
   submit(call: Call): void;
-  /** No fence is pending any more. */
+  /** Called when there is no longer a pending fence. */
   fenceCleared(): void;
 }
 
-/** No mutation is sent while a fence is pending, so all abandoned ones are of one session. */
+/**
+ * Tracks the pending fence. No writes are sent while a fence is pending, so the abandoned writes all come from the same
+ * session.
+ */
 export class Fence {
   /** Whether abandoned writes are fenced, as far as the client knows. */
   isAvailable = false;
-  /** Rises whenever an abandoned write may still be executed. */
+  /** Incremented whenever an abandoned write is left unfenced and may still be applied. */
   missed = 0;
   readonly #settings: Settings;
   readonly #sender: Sender;
-  /** Of the newest session. */
+  /** The fence secret of the most recent session. */
   #secret: Uint8Array = new Uint8Array();
   #pending: { readonly fenceSecret: Uint8Array; lastId: number } | undefined;
 
@@ -42,14 +45,14 @@ export class Fence {
     this.isAvailable = fenceSecret.length > 0 && features.includes(FENCE_FEATURE);
   }
 
-  /** A request that the newest session has sent will get no certain answer. */
+  /** Records that a request sent in the most recent session has an unknown outcome. */
   abandon({ isRepeatable, requestId }: Call): void {
     if (isRepeatable) return;
     if (this.#secret.length === 0) {
       this.missed += 1;
     } else if (this.#pending === undefined) {
       this.#pending = { fenceSecret: this.#secret, lastId: requestId };
-      // The session is in the middle of a step, and may abandon more.
+      // Defer the fence, because the session may abandon more requests while handling the current event.
       queueMicrotask(() => {
         this.#send(0);
       });
@@ -101,7 +104,10 @@ export class Fence {
   }
 }
 
-/** Whether a fence may succeed later. Without a session no member has refused it. */
+/**
+ * Returns whether a failed fence may succeed later. A connection error counts as transient, because no member has
+ * rejected the fence.
+ */
 function isPassing({ reason, retryable, code }: ZetcdError): boolean {
   return reason === "NotConnected" || (retryable && code !== UNAUTHENTICATED && reason !== "AuthOldRevision");
 }

@@ -1,4 +1,4 @@
-/** The keys of encrypted connections: given as text, or in files that are read again for each connection. */
+/** Encryption keys, which are either passed as strings or reread from files for each connection. */
 import { createPrivateKey, createPublicKey } from "node:crypto";
 import { readFileSync } from "node:fs";
 import { resolve } from "node:path";
@@ -10,23 +10,26 @@ import { messageOf, type Log } from "./log.js";
 
 const Z85 = "0123456789abcdefghijklmnopqrstuvwxyzABCDEFGHIJKLMNOPQRSTUVWXYZ.-:+=^!/*?&<>()[]{}@%$#";
 const Z85_KEY = /^[0-9a-zA-Z.\-:+=^!/*?&<>()[\]{}@%$#]{40}$/;
-/** What precedes a secret key of X25519 in PKCS #8 (RFC 8410). */
+/** The PKCS #8 prefix for an X25519 secret key (RFC 8410). */
 const PKCS8_HEAD = Buffer.from("302e020100300506032b656e04220420", "hex");
 
-/** Keys for members that require encryption, each in Z85 (40 characters). */
+/** Keys for connecting to members that require encryption. Each key is a 40-character Z85 string. */
 export interface CurveOptions {
-  /** Public keys that a member may have; several while they are being changed. */
+  /** The public keys to accept from members. Specify more than one during a key rotation. */
   readonly serverKeys: string | readonly string[];
-  /** The client's own pair; without it, a new one for each client. */
+  /** The client's key pair. If omitted, each client generates its own. */
   readonly publicKey?: string;
   readonly secretKey?: string;
 }
 
-/** Files that `zetcd keys` made. They are read for each connection, so keys can change while a program runs. */
+/**
+ * Paths of key files created by `zetcd keys`. The files are reread for each connection, so keys can be rotated while
+ * the program is running.
+ */
 export interface CurveFiles {
-  /** Public keys that a member may have, such as `members.pub`. */
+  /** Path of a file containing the members' public keys, such as `members.pub`. */
   readonly serverKeysFile: string;
-  /** The client's secret key, such as `alice.key`; without it, a new one for each client. */
+  /** Path of the client's secret key file, such as `alice.key`. If omitted, each client generates its own key. */
   readonly keyFile?: string;
 }
 
@@ -36,14 +39,17 @@ export interface Keys {
   readonly secretKey: string;
 }
 
-/** Checks the keys, and returns a function that has the current ones. While a file is unreadable, they stay. */
+/**
+ * Validates the keys and returns a function that provides the current keys. If a file becomes unreadable, that function
+ * keeps returning the previous keys.
+ */
 export function keySource(options: CurveOptions | CurveFiles, log: Log): () => Keys {
   const anonymous = curveKeyPair();
   if (!("serverKeysFile" in options)) {
     const given = { ...anonymous, ...checked(options) };
     return () => given;
   }
-  // The program may change its directory.
+  // Use absolute paths in case the program changes its working directory.
   const [servers, own] = [resolve(options.serverKeysFile), options.keyFile ? resolve(options.keyFile) : undefined];
   const read = (): Keys => ({
     serverKeys: keysIn(servers, "curve-public"),
@@ -71,12 +77,12 @@ function checked(options: CurveOptions): CurveOptions & Pick<Keys, "serverKeys">
 }
 
 function check(key: string, where: string): string {
-  // The key itself is not shown: it may be the secret one.
+  // Do not include the key in the error message, because it may be a secret key.
   if (!Z85_KEY.test(key)) throw invalidArgument(`${where}: a key has 40 characters of Z85`);
   return key;
 }
 
-/** The keys of one kind in a file, whose lines are `KIND KEY NAME`. */
+/** Reads all keys of the given kind from a file with lines of the form `KIND KEY NAME`. */
 function keysIn(file: string, kind: string): string[] {
   let text: string;
   try {

@@ -1,17 +1,17 @@
-/** A lease that lives as long as this process wants it to. */
+/** Leases that the client keeps alive for as long as the application needs them. */
 import type { Context } from "./claim.js";
 import { ZetcdError } from "./errors.js";
 import type { CallOptions } from "./options.js";
 
-/** A lease is renewed when this share of its time has passed. */
+/** A lease is renewed once this fraction of its TTL has elapsed. */
 const RENEW_SHARE = 1 / 3;
-/** Milliseconds before a renewal that failed is tried again. */
+/** Delay in milliseconds before retrying a failed renewal. */
 const RETRY_MS = 500;
 
-/** Renewed until `revoke` or `abandon`. */
+/** A lease that is renewed automatically until `revoke` or `abandon` is called. */
 export class Lease {
   readonly id: bigint;
-  /** Seconds that it lives without a renewal. */
+  /** The number of seconds after which the lease expires unless it is renewed. */
   readonly ttl: number;
   readonly #context: Context;
   readonly #lost = new AbortController();
@@ -36,24 +36,30 @@ export class Lease {
     return new Lease(context, granted.id, granted.ttl, begun);
   }
 
-  /** Aborted once the lease has ended: nothing that hangs on it is owned any more. */
+  /**
+   * A signal that is aborted when the lease is lost or revoked. After that, the caller no longer owns anything that was
+   * attached to the lease.
+   */
   get signal(): AbortSignal {
     return this.#lost.signal;
   }
 
-  /** Whether it has ended, or may have. It looks at the clock, and so is right even where the signal is late. */
+  /**
+   * Whether the lease is gone or may have expired. This checks the clock, so it is accurate even if `signal` has not
+   * fired yet.
+   */
   get isLost(): boolean {
     return this.#lost.signal.aborted || performance.now() >= this.#expiry;
   }
 
-  /** Whether the cluster has confirmed that it has ended. */
+  /** Whether the cluster has confirmed that the lease no longer exists. */
   get isGone(): boolean {
     return this.#isGone;
   }
 
-  /** Ends the lease, which deletes its keys. It counts as lost from now on, even if the call fails. */
+  /** Revokes the lease and deletes its keys. The lease is considered lost immediately, even if the call fails. */
   async revoke(options: CallOptions = {}): Promise<void> {
-    // A signal of the lease itself must not end its revocation.
+    // Ignore the lease's own signal, which would otherwise abort the revocation.
     const { signal, ...patience } = options;
     const given = signal === this.signal ? patience : options;
     this.end("the lease was revoked");
@@ -62,7 +68,7 @@ export class Lease {
         await this.#context.client.call({ kind: "LeaseRevokeRequest", id: this.id }, given);
       } catch (error) {
         if (!(error instanceof ZetcdError)) throw error;
-        // Revoking it twice is revoking it once.
+        // Revocation is idempotent, so it is safe to retry.
         if (error.outcome === "unknown" && attempt < 3) continue;
         if (error.reason !== "LeaseNotFound") throw error;
       }
@@ -70,7 +76,7 @@ export class Lease {
     }
   }
 
-  /** @internal Makes the lease count as lost. */
+  /** @internal Marks the lease as lost. */
   end(message: string): void {
     this.abandon();
     clearTimeout(this.#expiryTimer);
@@ -78,7 +84,7 @@ export class Lease {
     this.#lost.abort(new ZetcdError("LeaseNotFound", message, { code: 5 }));
   }
 
-  /** Stops renewing: the lease lives on until its time is over. */
+  /** Stops renewing the lease. It remains valid until its TTL runs out. */
   abandon(): void {
     this.#isKept = false;
     clearTimeout(this.#renewTimer);

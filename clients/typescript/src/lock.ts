@@ -1,6 +1,6 @@
 /**
- * Locks and elections, which are etcd's recipes: everybody who wants a name has the key
- * `name/<lease id in hex>`, and whoever has the oldest key owns the name. Each waits for the key before its own only.
+ * Locks and elections, based on etcd's recipes. Each contender creates the key `name/<lease id in hex>`, and the
+ * contender with the oldest key holds the lock. Each waiter watches only the key immediately ahead of its own.
  */
 import { setTimeout as sleep } from "node:timers/promises";
 
@@ -14,29 +14,34 @@ import { bytesOf, compare, op, type Txn } from "./requests.js";
 import type { Bytes } from "./schema.js";
 
 const TTL_SECONDS = 60;
-/** Times that a transaction is carried out before its caller hears that the outcome is unknown. */
+/** Number of times a transaction is attempted before an unknown outcome is reported to the caller. */
 const ATTEMPTS = 3;
-/** Milliseconds that a contender that gives up waits for the deletion of its key, which then continues by itself. */
+/**
+ * How long a contender waits for its key to be deleted after giving up, in milliseconds. After that, the deletion
+ * continues in the background.
+ */
 const LEAVE_MS = 1000;
-/** Milliseconds before a contender asks again after an error. */
+/** Delay in milliseconds before a contender retries after an error. */
 const RETRY_MS = 500;
 const OLDEST = { prefix: true, limit: 1, sortOrder: "ASCEND", sortTarget: "CREATE" } as const;
 const YOUNGEST = { ...OLDEST, sortOrder: "DESCEND" } as const;
 
 export interface LockOptions {
-  /** Seconds until the name is free if this process dies; 60. */
+  /** Number of seconds after which the lock is released if this process dies. Defaults to 60. */
   readonly ttl?: number;
-  /** A lease to hold it with, instead of one of its own. Its attempts for one name take turns. */
+  /**
+   * An existing lease to use instead of creating one. Attempts that share both a lease and a name run one at a time.
+   */
   readonly lease?: Lease;
-  /** Ends the waiting. */
+  /** A signal that cancels the wait. */
   readonly signal?: AbortSignal;
 }
 
-/** A name that this process owns. */
+/** A lock held by this process. */
 export class Lock {
-  /** The key that stands for the owner. */
+  /** The key that represents this owner. */
   readonly key: Buffer;
-  /** Grows with every owner of the name, so that storage can refuse one that was overtaken. */
+  /** Increases with each new owner of the lock, so that a storage system can reject requests from a former owner. */
   readonly fencingToken: bigint;
   protected readonly lease: Lease;
   protected readonly client: Client;
@@ -51,22 +56,30 @@ export class Lock {
     this.fencingToken = fencingToken;
   }
 
-  /** Aborted once the name may belong to somebody else. */
+  /** A signal that is aborted once the lock may have passed to another owner. */
   get signal(): AbortSignal {
     return this.lease.signal;
   }
 
-  /** Whether it is still owned. Nothing is sent, so it does not notice that somebody else has deleted the key. */
+  /**
+   * Whether the lock is still held. The check is local, so it does not detect that another client has deleted the key.
+   */
   get isHeld(): boolean {
     return !this.#isReleased && !this.lease.isLost;
   }
 
-  /** The condition that it is still owned, for the transactions that it protects: `txn({ if: [lock.isOwner()], … })`. */
+  /**
+   * Returns a comparison that succeeds only while the lock is held. Use it to guard a transaction:
+   * `txn({ if: [lock.isOwner()], … })`.
+   */
   isOwner(): Compare {
     return compare.createRevision(this.key, "=", this.fencingToken);
   }
 
-  /** Lets the next one have it. If that fails, the client keeps trying while the lease lives; another call waits for that. */
+  /**
+   * Releases the lock. If this fails, the client keeps trying for as long as the lease is alive, and calling the method
+   * again waits for that pending release.
+   */
   async release(): Promise<void> {
     this.#isReleased = true;
     await this.#contender.leave(this.#contender.context.settings.timeout);
@@ -77,9 +90,9 @@ export class Lock {
   }
 }
 
-/** A won election; `release` resigns. */
+/** The leadership held by the winner of an election. Call `release` to resign. */
 export class Leadership extends Lock {
-  /** Says something else to those who look for the leader; fails if this process does not lead any more. */
+  /** Updates the value that observers see for the leader. Fails if this process is no longer the leader. */
   async proclaim(value: Bytes): Promise<void> {
     const write = op.put(this.key, value, { lease: this.lease.id });
     const { succeeded } = await transact(this.client, { if: [this.isOwner()], then: [write] });
@@ -87,13 +100,13 @@ export class Leadership extends Lock {
   }
 }
 
-/** One attempt to own a name. */
+/** A single attempt to acquire a lock or win an election. */
 export class Contender {
   readonly key: Buffer;
   readonly #client: Client;
   readonly #prefix: Buffer;
   #claim: Claim | undefined;
-  /** Create revision of the key; 0 while it is unknown. */
+  /** The key's create revision, or 0 if it is not known yet. */
   #token = 0n;
   #cleanup: Cleanup | undefined;
 
@@ -119,8 +132,8 @@ export class Contender {
   }
 
   /**
-   * Waits until the name is owned; returns the fencing token. Without `isPatient` it waits for nobody, and returns
-   * undefined if somebody else owns the name.
+   * Waits until the lock is acquired and returns the fencing token. If `isPatient` is false and the lock has another
+   * owner, returns undefined instead of waiting.
    */
   async win(value: Bytes, isPatient: boolean, given?: AbortSignal): Promise<bigint | undefined> {
     const signal = AbortSignal.any(given === undefined ? [this.lease.signal] : [given, this.lease.signal]);
@@ -135,34 +148,38 @@ export class Contender {
       isOwner = true;
       return this.#token;
     } finally {
-      // Nobody must wait for a contender that does not want the name any more.
+      // Leave the queue, so that other contenders do not wait behind an abandoned attempt.
       if (!isOwner) await this.leave(LEAVE_MS).catch(() => undefined);
     }
   }
 
-  /** Deletes the key; fails if that is not done within `timeout` milliseconds, and continues then. */
+  /**
+   * Deletes the key. If that takes longer than `timeout` milliseconds, the call fails but the deletion continues in the
+   * background.
+   */
   async leave(timeout: number): Promise<void> {
     this.#cleanup ??= this.ownsLease ? this.#revoke() : this.#claim?.leave(this.#token);
     if (this.#cleanup === undefined || (await this.#cleanup.wait(timeout)) || this.lease.isGone) return;
-    // Nothing runs in the background any more, and the cluster may have the lease a little longer.
+    // Delete the key directly, because background cleanup has stopped and the lease may still exist in the cluster
+    // for a short time.
     if (this.#token !== 0n) await this.#claim?.remove({ token: this.#token }, AbortSignal.timeout(timeout));
   }
 
-  /** A lease of its own takes the key with it, also one that a late request would create. */
+  /** Revokes the contender's private lease. This deletes the key and prevents a delayed request from recreating it. */
   #revoke(): Cleanup {
     const expiry = performance.now() + this.lease.ttl * 1000;
     const isOver = (): boolean => performance.now() >= expiry;
     return new Cleanup(this.context.settings, this.key, () => this.lease.revoke(), isOver);
   }
 
-  /** Creates the key, and says whether it is the oldest. */
+  /** Creates the key and returns whether it is the oldest key in the queue. */
   async #enqueue(value: Bytes, claim: Claim, signal: AbortSignal): Promise<boolean> {
     const { key, lease } = this;
     const oldest = op.get(this.#prefix, OLDEST);
     const write = op.put(key, value, { lease: lease.id });
     const txn = { if: [compare.createRevision(key, "=", 0)], then: [write, oldest], else: [op.get(key), oldest] };
     const response = await transact(this.#client, txn, { signal }, claim.doubt);
-    // After an unknown outcome the key may be there already.
+    // The key may already exist if an earlier attempt had an unknown outcome.
     const found = response.succeeded ? undefined : firstOf(response, 0);
     if (!response.succeeded && found === undefined) {
       claim.doubt();
@@ -176,7 +193,7 @@ export class Contender {
     return firstOf(response, 1)?.createRevision === this.#token;
   }
 
-  /** Returns once every older key is gone. An outage does not end the waiting. */
+  /** Waits until all older keys have been deleted. The wait continues through cluster outages. */
   async #waitForOthers(signal: AbortSignal): Promise<void> {
     const earlier = { ...YOUNGEST, signal, maxCreateRevision: this.#token - 1n };
     for (;;) {
@@ -197,18 +214,21 @@ export class Contender {
     try {
       for await (const _ of await this.#client.watch(key, options)) return;
     } catch (error) {
-      // Whoever waits looks again.
+      // After a compaction, return so that the caller rechecks the queue.
       if (!(error instanceof WatchCompactedError)) throw error;
     }
   }
 }
 
-/** The leader's key and what it says; undefined if nobody leads. */
+/** Returns the leader's key and value, or undefined if there is no leader. */
 export async function findLeader(client: Client, name: Bytes, options: CallOptions): Promise<KeyValue | undefined> {
   return (await client.range(prefixOf(name), { ...OLDEST, ...options })).kvs[0];
 }
 
-/** The leader's key, now and whenever it or what it says changes; undefined while nobody leads. */
+/**
+ * Yields the current leader's key, and yields again whenever the leader or its value changes. Yields undefined when
+ * there is no leader.
+ */
 export async function* observe(
   client: Client,
   name: Bytes,
@@ -235,15 +255,16 @@ export async function* observe(
       }
     } catch (error) {
       if (error instanceof ZetcdError && error.reason === "ClientClosed") return undefined;
-      // Whoever observes looks again.
+      // After a compaction, start over by reading the current leader.
       if (!(error instanceof WatchCompactedError)) throw error;
     }
   }
 }
 
 /**
- * Carries out a transaction of these recipes, again if its outcome is unknown: each tests what it changes, so
- * doing it twice is doing it once. `doubt` is called whenever an attempt may still be executed.
+ * Runs a lock or election transaction, retrying if its outcome is unknown. This is safe because each transaction is
+ * guarded by a comparison that makes it idempotent. `doubt` is called whenever an attempt may still be executed
+ * later.
  */
 async function transact(client: Client, txn: Txn, options: CallOptions = {}, doubt?: () => void): Promise<TxnResponse> {
   let unknown: ZetcdError | undefined;
@@ -251,11 +272,11 @@ async function transact(client: Client, txn: Txn, options: CallOptions = {}, dou
     try {
       return await client.txn(txn, options);
     } catch (error) {
-      // The reason of a signal does not say whether the request was sent.
+      // An abort reason does not indicate whether the request was sent, so assume that it was.
       const isAborted = options.signal?.aborted === true;
       if (isAborted || (error instanceof ZetcdError && error.outcome === "unknown")) doubt?.();
       if (isAborted || !(error instanceof ZetcdError)) throw error;
-      // Whatever this attempt fails with, an earlier one may have happened.
+      // Regardless of how this attempt failed, an earlier attempt may have been applied.
       if (error.outcome === "none" || attempt === ATTEMPTS) throw unknown ?? error;
       unknown = error;
     }

@@ -1,11 +1,14 @@
-/** Reports what happens in the background to the user's logging hook. */
+/** Reports background events to the application's logging hook. */
 
 export type LogLevel = "info" | "warn";
 
-/** Gets an event, such as "session ended", and its fields, such as `endpoint` and `error`. */
+/** A logging hook. It receives an event name, such as "session ended", and fields such as `endpoint` and `error`. */
 export type Log = (level: LogLevel, message: string, fields: Readonly<Record<string, string>>) => void;
 
-/** A hook that cannot disturb the client: it runs after the current step, and its exceptions become warnings. */
+/**
+ * Wraps a logging hook so that it cannot interfere with the client. The hook runs asynchronously, and any exceptions
+ * are emitted as warnings.
+ */
 export function detached(log: Log | undefined): Log {
   if (log === undefined) return () => undefined;
   return (level, message, fields) => {

@@ -1,13 +1,13 @@
-/** The user of a session, and which refusals a new log-in fixes. */
+/** Manages a session's credentials, and determines which errors a new login can resolve. */
 import type { ErrorReason } from "./errors.js";
 import type { AuthenticateRequest } from "./messages.js";
 import type { Settings } from "./options.js";
 
-/** Nothing was done, and somebody who has just logged in would not have been refused. */
+/** Errors that can be resolved by logging in again. A request that fails with one of them had no effect. */
 const FIXED: ReadonlySet<ErrorReason> = new Set(["InvalidAuthToken", "AuthOldRevision", "UserEmpty"]);
-/** Nobody needs to log in here: authentication is off, or the member is older than it. */
+/** Errors that mean no login is required, because authentication is disabled or the member is too old to support it. */
 const NEEDLESS: ReadonlySet<ErrorReason> = new Set(["AuthNotEnabled", "UnknownMessage", "NotImplementedYet"]);
-/** Times that one request may cause a log-in. */
+/** Maximum number of logins that a single request can trigger. */
 const ATTEMPTS_MAX = 3;
 
 interface Refusal {
@@ -16,7 +16,7 @@ interface Refusal {
 
 export class Login {
   token: string;
-  /** Of the newest log-in: requests with a smaller id were sent before it. */
+  /** The id of the most recent login request. Requests with a lower id were sent before that login. */
   requestId = 0;
   #user: string;
   #password: string;
@@ -27,7 +27,7 @@ export class Login {
     this.token = token;
   }
 
-  /** Whether a session must begin with a log-in. */
+  /** Whether a new session must start by logging in. */
   get isDue(): boolean {
     return this.#user !== "" && this.token === "";
   }
@@ -36,16 +36,16 @@ export class Login {
     return { kind: "AuthenticateRequest", name: this.#user, password: this.#password };
   }
 
-  /** Keeps a log-in that the program has made itself, for later sessions and tokens. */
+  /** Saves the credentials from an explicit login by the application, for use in later sessions and token refreshes. */
   adopt({ name, password }: AuthenticateRequest, token: string): void {
     this.#user = name;
     this.#password = password ?? "";
     this.token = token;
   }
 
-  /** Whether it is about who asks, so that the same session would refuse it again. */
+  /** Returns whether an error was caused by the session's credentials, in which case a plain retry would fail again. */
   concerns({ reason }: Refusal): boolean {
-    // With a token it is the name in the request that is empty.
+    // If the client has a token, UserEmpty refers to a user name in the request, so logging in would not help.
     return FIXED.has(reason) && !(reason === "UserEmpty" && this.token !== "");
   }
 

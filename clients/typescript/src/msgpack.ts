@@ -1,31 +1,33 @@
 /**
- * MessagePack as the protocol uses it: arrays, integers, bytes, texts, booleans and nil.
- * docs/decisions/0125-messagepack-in-go-and-typescript.md says why no library does this.
+ * The subset of MessagePack that the protocol uses: arrays, integers, byte strings, text strings, booleans and nil.
+ * docs/decisions/0125-messagepack-in-go-and-typescript.md explains why the client does not use a library.
  */
 
 const INT64_MIN = -(2n ** 63n);
 const UINT64_MAX = 2n ** 64n - 1n;
-/** Bytes are copied out of larger frames, so that a value that is kept does not keep its whole frame. */
+/**
+ * Values are copied out of frames larger than this, so that retaining a value does not keep the whole frame in memory.
+ */
 const SHARED_BYTES_MAX = 16_384;
 const BUFFER_BYTES_KEPT = 1 << 20;
 
-/** A value that the protocol cannot carry, or bytes that are no message of it. */
+/** Thrown when a value cannot be encoded, or when the input is not a valid protocol message. */
 export class CodecError extends Error {
   override readonly name = "CodecError";
 }
 
-/** Writes into a buffer that grows. */
+/** Encodes values into a growable buffer. */
 export class Writer {
   #buffer = Buffer.allocUnsafe(4096);
   #size = 0;
 
-  /** Begins anew, with `size` bytes left free for a header. */
+  /** Resets the writer, reserving `size` bytes for a header. */
   begin(size: number): void {
     if (this.#buffer.length > BUFFER_BYTES_KEPT) this.#buffer = Buffer.allocUnsafe(4096);
     this.#size = size;
   }
 
-  /** A copy of everything since `begin`. */
+  /** Returns a copy of the data written since `begin` was called. */
   finish(): Buffer {
     return Buffer.from(this.#buffer.subarray(0, this.#size));
   }
@@ -63,7 +65,7 @@ export class Writer {
     this.#size += length;
   }
 
-  /** UTF-8 in the family of texts, or with `asBytes` in that of bytes. */
+  /** Writes a UTF-8 string in MessagePack's str format, or in its bin format if `asBytes` is true. */
   text(value: string, asBytes = false): void {
     if (!value.isWellFormed()) throw new CodecError("the text has half of a surrogate pair");
     const length = Buffer.byteLength(value);
@@ -105,7 +107,7 @@ export class Writer {
       value < 0n ? this.#buffer.writeBigInt64BE(value, this.#size) : this.#buffer.writeBigUInt64BE(value, this.#size);
   }
 
-  /** A number of 16 or 32 bits behind the byte that says which. */
+  /** Writes a 16-bit or 32-bit number, preceded by the type byte for that width. */
   #head(value: number, short: number, long: number): void {
     this.#reserve(5);
     if (value < 0x1_0000) {
@@ -139,7 +141,7 @@ export class Writer {
 
 const utf8 = new TextDecoder("utf-8", { fatal: true, ignoreBOM: true });
 
-/** Reads a buffer; whatever it finds there, it throws `CodecError` at worst. */
+/** Decodes values from a buffer. Malformed input can only result in a `CodecError`. */
 export class Reader {
   readonly #buffer: Buffer;
   #position: number;
@@ -153,21 +155,21 @@ export class Reader {
     return this.#position === this.#buffer.length;
   }
 
-  /** The first byte of the next value, which is not consumed. */
+  /** Returns the first byte of the next value without consuming it. */
   peek(): number {
     const byte = this.#buffer[this.#position];
     if (byte === undefined) throw this.#broken("more bytes");
     return byte;
   }
 
-  /** Consumes nil if it comes next, and says whether it did. */
+  /** Consumes the next value if it is nil, and returns whether it was. */
   takeNil(): boolean {
     if (this.peek() !== 0xc0) return false;
     this.#position += 1;
     return true;
   }
 
-  /** The tag of the message that comes next, which is not consumed. */
+  /** Returns the tag of the next message without consuming any input. */
   peekTag(): bigint {
     const start = this.#position;
     this.array();
@@ -228,7 +230,7 @@ export class Reader {
     }
   }
 
-  /** Passes over one value of any type, however deep. */
+  /** Skips one value of any type, including all values nested in it. */
   skip(): void {
     for (let left = 1; left > 0; left--) {
       const first = this.#next();
@@ -259,7 +261,7 @@ export class Reader {
     return this.#buffer.readUIntBE(this.#advance(size), size);
   }
 
-  /** Passes over `size` bytes, which must be there, and returns where they begin. */
+  /** Advances by `size` bytes and returns the previous offset. Throws if not enough input remains. */
   #advance(size: number): number {
     const start = this.#position;
     if (size > this.#buffer.length - start) throw this.#broken(`${size} more bytes`);

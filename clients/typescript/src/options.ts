@@ -1,40 +1,43 @@
-/** The options of a client, and their validation. */
+/** Defines and validates the client options. */
 import { invalidArgument } from "./errors.js";
 import { keySource, type CurveFiles, type CurveOptions, type Keys } from "./keys.js";
 import { detached, type Log } from "./log.js";
 
-/** Where a member listens for native clients if nothing else is configured. */
+/** The default address on which a member listens for native protocol clients. */
 export const DEFAULT_ENDPOINT = "tcp://127.0.0.1:2382";
 const DEFAULT_PORT = 2382;
-/** The longest time that a timer of Node.js can wait. */
+/** The maximum delay that Node.js timers support. */
 const TIMEOUT_MS_MAX = 2 ** 31 - 1;
 const ADDRESS = /^(?:tcp:\/\/)?(\[[0-9a-f:.%]+\]|[^\s:/[\]]+)(?::(\d{1,5}))?\/?$/i;
 
 export interface ClientOptions {
-  /** Addresses of members, such as `tcp://db1:2382`; several as a list or with commas. */
+  /** Member addresses, such as `tcp://db1:2382`. Pass multiple addresses as an array or a comma-separated string. */
   readonly endpoints?: string | readonly string[];
-  /** Milliseconds that a call may take, with everything that is tried again; 5000. */
+  /** Timeout for each call in milliseconds, including retries. Defaults to 5000. */
   readonly timeout?: number;
-  /** Milliseconds that a member has to answer before the next one is tried; 2000. */
+  /** How long to wait for a member to respond before trying the next one, in milliseconds. Defaults to 2000. */
   readonly connectTimeout?: number;
-  /** Who logs in with `password`, now and whenever it is necessary. */
+  /** The user to log in as, using `password`. The client logs in again whenever necessary. */
   readonly user?: string;
   readonly password?: string;
-  /** Of somebody who has logged in already; instead of `user`. */
+  /** An auth token from an earlier login, as an alternative to `user`. */
   readonly token?: string;
-  /** Without it nothing is encrypted. */
+  /** Encryption keys. If omitted, connections are not encrypted. */
   readonly curve?: CurveOptions | CurveFiles;
-  /** What the client calls itself in the logs of the servers. */
+  /** The name that identifies this client in the server logs. */
   readonly name?: string;
-  /** Gets what happens in the background: sessions, fences, lost leases. Without it nothing is logged. */
+  /** Receives background events about sessions, fences and lost leases. If omitted, nothing is logged. */
   readonly log?: Log;
 }
 
-/** How long one call may take, and what ends it early. */
+/** Timeout and cancellation options for a single call. */
 export interface CallOptions {
-  /** Milliseconds; otherwise that of the client. */
+  /** Timeout in milliseconds. Defaults to the client's timeout. */
   readonly timeout?: number;
-  /** Ends the call with the reason of the signal. A change that was sent may have happened. */
+  /**
+   * Aborting this signal rejects the call with the signal's reason. A write that was already sent may have been
+   * applied.
+   */
   readonly signal?: AbortSignal;
 }
 
@@ -74,7 +77,7 @@ export function settingsOf(options: ClientOptions): Settings {
   };
 }
 
-/** `text` as a whole address; scheme and port may be missing. */
+/** Converts `text` to a full endpoint URL, filling in the scheme and port if they are omitted. */
 export function parseEndpoint(text: string): string {
   const trimmed = text.trim();
   if (/^ipc:\/\/./.test(trimmed)) return trimmed;

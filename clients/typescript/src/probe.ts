@@ -1,29 +1,36 @@
-/** Finds out why a handshake fails or hangs, which ZeroMQ does not report: it reads the greeting of the peer. */
+/** Diagnoses a failed or stalled handshake by reading the peer's greeting, because ZeroMQ does not report the cause. */
 import { connect } from "node:net";
 
 import type { Problem } from "./errors.js";
 
-/** Signature and version. ZeroMQ ignores the padding, whose empty line makes an HTTP server answer at once. */
+/**
+ * The ZMTP signature and version. The padding, which ZeroMQ ignores, includes a blank line so that an HTTP server
+ * responds immediately.
+ */
 const GREETING_HEAD = Buffer.from("\xff\r\n\r\n\0\0\0\0\x7f\x03\0", "latin1");
 const GREETING_BYTES = 64;
 const NULL_GREETING_REST = Buffer.from("NULL".padEnd(GREETING_BYTES - GREETING_HEAD.length, "\0"));
-/** A greeting and a READY are shorter. */
+/** Maximum number of bytes to read. This is more than enough for a greeting and a READY command. */
 const ANSWER_BYTES_MAX = 1024;
 
-/** Why a member gives this client no session. */
+/** Describes why the client cannot open a session with a member. */
 export interface Diagnosis {
   readonly problem: Problem;
   readonly reason: string;
-  /** Whether a ZeroMQ peer has said so. Otherwise it was inferred. */
+  /** True if a ZeroMQ peer explicitly reported the problem, and false if it was inferred. */
   readonly isStated: boolean;
 }
 
-/** What is wrong at `tcp://address:port`; undefined if its greeting shows nothing, or once `signal` is aborted. */
+/**
+ * Diagnoses the endpoint at `tcp://address:port`. Returns undefined if its greeting reveals no problem or `signal` is
+ * aborted.
+ */
 export async function probe(address: string, hasKeys: boolean, signal: AbortSignal): Promise<Diagnosis | undefined> {
   const [, host, port] = /^tcp:\/\/\[?(.*?)\]?:(\d+)$/.exec(address) ?? [];
   if (host === undefined) return undefined;
   const socket = connect({ host, port: Number(port), signal });
-  // ZeroMQ drops its own greeting when it reads another mechanism, so none is named yet.
+  // Do not announce a security mechanism yet, because ZeroMQ discards its own greeting when it sees a mechanism
+  // mismatch.
   socket.write(GREETING_HEAD);
   let answer = Buffer.alloc(0);
   try {
@@ -37,7 +44,7 @@ export async function probe(address: string, hasKeys: boolean, signal: AbortSign
       socket.write(NULL_GREETING_REST);
     }
   } catch {
-    // The connection failed, or was aborted.
+    // The connection failed or was aborted.
   }
   return undefined;
 }

@@ -1,4 +1,4 @@
-/** Builders for requests: ranges, operations and conditions of transactions. */
+/** Helpers for building key ranges, transaction operations and transaction conditions. */
 import { invalidArgument } from "./errors.js";
 import type {
   Compare,
@@ -11,11 +11,11 @@ import type {
 } from "./messages.js";
 import type { Bytes, Int } from "./schema.js";
 
-/** Which keys are meant beside the one that is named. */
+/** Options that expand a single key into a key range. */
 export interface KeyRange {
-  /** Every key that begins with the given one. */
+  /** If true, selects all keys that have the given key as a prefix. */
   readonly prefix?: boolean;
-  /** Every key from the given one on that is smaller than this. */
+  /** Selects the keys from the given key up to, but not including, this one. */
   readonly rangeEnd?: Bytes;
 }
 
@@ -23,20 +23,23 @@ export type GetOptions = Omit<RangeRequest, "kind" | "key" | "rangeEnd">;
 export type PutOptions = Omit<PutRequest, "kind" | "key" | "value">;
 export type DeleteOptions = Omit<DeleteRangeRequest, "kind" | "key" | "rangeEnd">;
 
-/** The first key of a range and its end, as requests have them. */
+/** Returns the key and range end to use in a request. */
 export function keysOf(key: Bytes, { prefix = false, rangeEnd }: KeyRange): { key: Bytes; rangeEnd: Bytes } {
   if (!prefix) return { key, rangeEnd: rangeEnd ?? "" };
   const first = bytesOf(key);
   return first.length === 0 ? { key: "\0", rangeEnd: "\0" } : { key: first, rangeEnd: prefixEnd(first) };
 }
 
-/** A copy of a key or a value as bytes. */
+/** Copies a key or value into a new buffer. */
 export function bytesOf(value: Bytes): Buffer {
   if (typeof value === "string" || value instanceof Uint8Array) return Buffer.from(value as Uint8Array);
   throw invalidArgument(`expected a text or a Uint8Array, not ${typeof value}`);
 }
 
-/** The first key behind all that begin with `prefix`; one zero byte if there is none. */
+/**
+ * Returns the range end that covers all keys beginning with `prefix`, or a single zero byte if the range has no upper
+ * bound.
+ */
 export function prefixEnd(prefix: Bytes): Buffer {
   const end = bytesOf(prefix);
   let length = end.length;
@@ -46,7 +49,7 @@ export function prefixEnd(prefix: Bytes): Buffer {
   return end.subarray(0, length);
 }
 
-/** Operations of a transaction. */
+/** Builders for transaction operations. */
 export const op = {
   get: (key: Bytes, options: GetOptions & KeyRange = {}): RangeRequest => ({
     ...options,
@@ -54,7 +57,7 @@ export const op = {
     ...keysOf(key, options),
   }),
   put: (key: Bytes, value: Bytes, options: PutOptions = {}): PutRequest => {
-    // Only the type says that there is a value; without one, the empty value would be written.
+    // Types are not enforced at run time, and a missing value would otherwise be written as an empty value.
     if ((value as unknown) === undefined) throw invalidArgument("PutRequest.value: there is none");
     return { ...options, kind: "PutRequest", key, value };
   },
@@ -73,7 +76,7 @@ export const op = {
 
 export type Operation = NonNullable<TxnRequest["success"]>[number];
 
-/** If all conditions hold, the operations of `then` are carried out, otherwise those of `else`. */
+/** A transaction. If all conditions are true, the `then` operations run. Otherwise, the `else` operations run. */
 export interface Txn {
   readonly if?: readonly Compare[];
   readonly then?: readonly Operation[];
@@ -100,17 +103,19 @@ function condition(target: CompareTarget): Condition<Int | Bytes> {
   });
 }
 
-/** Conditions of a transaction, such as `compare.version("a", "=", 0)`: the key does not exist. */
+/**
+ * Builders for transaction conditions. For example, `compare.version("a", "=", 0)` is true if the key does not exist.
+ */
 export const compare: {
-  /** Number of puts since the key was created; 0 if it does not exist. */
+  /** Compares the key's version, which is the number of puts since its creation, or 0 if it does not exist. */
   readonly version: Condition<Int>;
-  /** Revision that created the key; 0 if it does not exist. */
+  /** Compares the revision at which the key was created. The revision is 0 if the key does not exist. */
   readonly createRevision: Condition<Int>;
-  /** Revision of the last change; 0 if the key does not exist. */
+  /** Compares the revision at which the key was last modified. The revision is 0 if the key does not exist. */
   readonly modRevision: Condition<Int>;
-  /** Lease that the key is attached to; 0 if there is none. */
+  /** Compares the id of the key's lease. The id is 0 if the key has no lease. */
   readonly lease: Condition<Int>;
-  /** Does not hold for a key that does not exist. */
+  /** Compares the key's value. The condition is always false if the key does not exist. */
   readonly value: Condition<Bytes>;
 } = {
   version: condition("VERSION"),

@@ -1,9 +1,9 @@
-/** What messages consist of; src/messages.ts, which is made from the schema, stands on it. */
+/** The basic types that describe messages. They are used by src/messages.ts, which is generated from the schema. */
 
-/** Bytes as they are given to the client; a text stands for its UTF-8. */
+/** A byte string argument. Strings are encoded as UTF-8. */
 export type Bytes = string | Uint8Array;
 
-/** A 64-bit number as it is given to the client. The client itself always returns `bigint`. */
+/** A 64-bit integer argument. The client accepts either type, but always returns `bigint`. */
 export type Int = number | bigint;
 
 export type FieldType =
@@ -18,11 +18,11 @@ export type FieldType =
   | { readonly nullable: FieldType }
   | { readonly one_of: readonly FieldType[] };
 
-/** Name, type and default; without a default the field is required. */
+/** A field's name, type and default value. A field without a default is required. */
 export type FieldSchema = readonly [name: string, type: FieldType, fallback?: unknown];
 
 export interface MessageSchema {
-  /** Null in a message that is only a part of others. */
+  /** The message tag, or null for messages that only appear nested in other messages. */
   readonly tag: number | null;
   readonly fields: readonly FieldSchema[];
 }

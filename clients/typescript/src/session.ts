@@ -1,7 +1,7 @@
 /**
- * Calls across sessions: what is sent, what is sent again, and what has failed.
+ * Manages calls across sessions, deciding when to send, retry or fail each call.
  *
- * Requests are sent only after WELCOME: a connection that never came up has carried nothing.
+ * Requests are sent only after WELCOME, so none can have been delivered if connecting fails.
  */
 import type { Call } from "./call.js";
 import type { Dialer } from "./connection.js";
@@ -24,14 +24,14 @@ import { CodecError } from "./msgpack.js";
 import type { Settings } from "./options.js";
 import { Watches, type Carrier } from "./watches.js";
 
-/** Unfinished calls of a client, and bytes of their requests; more are refused at once. */
+/** Limits on the number of pending calls and on their total request size. Further calls are rejected immediately. */
 const CALLS_MAX = 65_536;
 const CALL_BYTES_MAX = 2 ** 28;
-/** Refusals without an answer between them, after which another member is tried. */
+/** Number of UNAVAILABLE errors, with no successful response in between, that triggers a failover. */
 const UNAVAILABLE_MAX = 3;
-/** Milliseconds that a session is kept at least before it is left because it does not serve. */
+/** Minimum time in milliseconds to keep a session before failing over from a member that is not serving requests. */
 const SETTLE_MS = 1000;
-/** Pause before a refused request is sent again: the first and the longest. */
+/** Initial and maximum delay before retrying a rejected request. */
 const RETRY_MS = [10, 500] as const;
 
 export class Session implements Owner, Sender, Carrier {
@@ -42,17 +42,20 @@ export class Session implements Owner, Sender, Carrier {
   readonly #settings: Settings;
   readonly #login: Login;
   #loginTimer: NodeJS.Timeout | undefined;
-  /** Whether requests may be sent: the session is open, and nobody is just logging in. */
+  /** Whether requests can be sent, meaning that the session is open and no login is in progress. */
   #isReady = false;
   #isClosed = false;
-  /** The refusal of a learner, which gets no further request and is left once it has answered every write. */
+  /**
+   * Set when a learner rejects a request. The client then stops sending requests, and disconnects once all outstanding
+   * writes have received a response.
+   */
   #learnerRefusal: ZetcdError | undefined;
   #lastId = 0;
-  /** Every call without an answer; some of them wait, some are in flight, some pause. */
+  /** All pending calls, whether they are queued, in flight or waiting to be retried. */
   readonly #calls = new Set<Call>();
   #callBytes = 0;
   #waiting = new Set<Call>();
-  /** Those that wait for the pending fence. */
+  /** Calls that are held until the pending fence completes. */
   readonly #heldBack = new Set<Call>();
   readonly #inflight = new Map<number, Call>();
   #answeredAt = 0;
@@ -84,7 +87,9 @@ export class Session implements Owner, Sender, Carrier {
     }
   }
 
-  /** Nobody waits for `call` any more. If it was sent, it may have happened. */
+  /**
+   * Cancels a call that the caller is no longer waiting for. If the request was already sent, it may have been applied.
+   */
   cancel(call: Call): void {
     this.#forget(call);
     this.#sendWaiting();
@@ -117,7 +122,7 @@ export class Session implements Owner, Sender, Carrier {
     }
   }
 
-  /** Answers and watch responses that the member may send without another request. */
+  /** Returns the number of call and watch responses that the member may send without receiving another request. */
   framesOwed(): number {
     return this.#inflight.size + PROTOCOL.watch_credit.messages * this.watches.openCount;
   }
@@ -129,7 +134,7 @@ export class Session implements Owner, Sender, Carrier {
       this.#fail(call, new ZetcdError("RequestTooLarge", message, { code: 3, number: 25 }));
       return;
     }
-    // ZeroMQ may still hold the frame of an earlier attempt.
+    // Copy the frame when retrying, because ZeroMQ may still be using the buffer from an earlier attempt.
     const frame = call.requestId === 0 ? call.frame : Buffer.from(call.frame);
     call.requestId = this.nextId();
     call.isSent = true;
@@ -141,7 +146,7 @@ export class Session implements Owner, Sender, Carrier {
     this.connector.send(frame, this.framesOwed());
   }
 
-  /** Forgets a call. If the server has yet to answer it, it is told not to; says whether that was so. */
+  /** Stops tracking a call. If the call is still in flight, sends CANCEL to the server and returns true. */
   #forget(call: Call): boolean {
     if (!this.#calls.delete(call)) return false;
     this.#callBytes -= call.bodyBytes;
@@ -169,7 +174,7 @@ export class Session implements Owner, Sender, Carrier {
     this.#sendWaiting();
   }
 
-  /** Why a call cannot be sent, if that is so. */
+  /** Returns an error that explains why a call cannot be sent, or undefined if nothing is blocking it. */
   #obstacle(call: Call): ZetcdError | undefined {
     const { lastError, endpoint } = this.connector;
     if (!this.#isReady) return notConnected(lastError?.message ?? `${endpoint}: no answer yet`, lastError?.problem);
@@ -178,7 +183,7 @@ export class Session implements Owner, Sender, Carrier {
     return new ZetcdError("DeadlineExceeded", message, { code: 4, retryable: true });
   }
 
-  /** Tries again what may be tried again; otherwise the call has failed. */
+  /** Retries a rejected call if that is allowed, and fails it otherwise. */
   #refused(call: Call, refusal: Refusal): void {
     const again = refusal.retry === "safe" || (refusal.retry === "ambiguous" && call.isRepeatable);
     const attempts = call.attempts++;
@@ -212,7 +217,7 @@ export class Session implements Owner, Sender, Carrier {
     else if (type === FRAMES.WATCH) this.watches.receive(id, frame);
     else if (type === FRAMES.ERR) this.#onError(id, refusalOf(bodyOf(frame, "ErrorBody")));
     else if (type === FRAMES.PARTIAL) this.#onPartial(id, frame);
-    // A type of a later version says nothing to this one.
+    // Frame types from newer protocol versions are ignored.
   }
 
   #onResponse(id: number, frame: Buffer): void {
@@ -258,7 +263,7 @@ export class Session implements Owner, Sender, Carrier {
     }
   }
 
-  /** Continues at the next member, where a refused watch or log-in begins again with the session. */
+  /** Fails over from a learner to the next member. A rejected watch or login is restarted in the new session. */
   #leaveLearner(call: Call | undefined, error: ZetcdError): void {
     if (call !== undefined) {
       this.#inflight.delete(call.requestId);
@@ -276,7 +281,7 @@ export class Session implements Owner, Sender, Carrier {
 
   // --- logging in -------------------------------------------------------------------------------
 
-  /** Asks for a token; nothing else is sent until there is one. */
+  /** Requests an auth token. No other requests are sent until the token arrives. */
   #logIn(): void {
     const { timeout } = this.#settings;
     this.#isReady = false;
@@ -289,7 +294,7 @@ export class Session implements Owner, Sender, Carrier {
     }, timeout);
   }
 
-  /** Logs in because this request was refused, unless that has happened since it was sent. */
+  /** Logs in again after a request was rejected, unless the session has already done so since sending that request. */
   logInAfter(requestId: number): void {
     if (this.#isReady && requestId > this.#login.requestId) this.#logIn();
   }
@@ -305,7 +310,7 @@ export class Session implements Owner, Sender, Carrier {
     this.#serve();
   }
 
-  /** Sends what has waited. */
+  /** Marks the session as ready and starts the watches and calls that were waiting for it. */
   #serve(): void {
     clearTimeout(this.#loginTimer);
     this.#loginTimer = undefined;
@@ -324,7 +329,7 @@ export class Session implements Owner, Sender, Carrier {
     return this.#isReady;
   }
 
-  /** Ids of requests and streams ascend, as the fence needs. */
+  /** Returns the next request or stream id. Fencing relies on ids being assigned in increasing order. */
   nextId(): number {
     return ++this.#lastId;
   }
@@ -367,7 +372,9 @@ export class Session implements Owner, Sender, Carrier {
     this.watches.fail(error);
   }
 
-  /** Goes on with another member because this one does not serve, unless that would leave outcomes unknown. */
+  /**
+   * Fails over from a member that is not serving requests, unless doing so would leave a write with an unknown outcome.
+   */
   leave(reason: string): void {
     const { endpoint, openedAt } = this.connector;
     if (!this.#isReady || this.#settings.endpoints.length < 2 || now() < openedAt + SETTLE_MS) return;

@@ -1,5 +1,5 @@
 /**
- * One watch across sessions: position, order, credit, and what is unread.
+ * The state of one watch across sessions: its resume revision, sequence number, credit and unread responses.
  *
  * Invariants
  *   - `nextRevision` is the first revision of which the queue and what was read from it may not have everything:
@@ -10,11 +10,11 @@
 import { watchEnded, WatchCompactedError, type ZetcdError } from "./errors.js";
 import { PROTOCOL, type Event, type WatchCreateRequest, type WatchResponse } from "./messages.js";
 
-/** More is granted once half of the initial credit was read. */
+/** More credit is granted once half of the initial credit has been consumed. */
 const MESSAGES_STEP = PROTOCOL.watch_credit.messages / 2;
 const BYTES_STEP = PROTOCOL.watch_credit.bytes / 2;
 
-/** The watch id of the answer to a request for progress. */
+/** The watch id that the server uses when responding to a progress request. */
 const WHOLE_STREAM = -1n;
 
 interface Unread {
@@ -30,24 +30,24 @@ export interface Credit {
 }
 
 export class WatchStream {
-  /** 0: not open in the current session. */
+  /** The stream id, or 0 if the stream is not open in the current session. */
   id = 0;
   isCreated = false;
   isClosed = false;
-  /** Where the store was when the watch was created first. */
+  /** The store revision at the time the watch was first created. */
   createdRevision = 0n;
   nextRevision: bigint;
-  /** Ends the watch once everything before it was read. */
+  /** The error that terminates the watch. It is thrown after all queued responses have been read. */
   error: ZetcdError | undefined;
-  /** Times that it was refused for an old token since it was open. */
+  /** Number of times the watch has been rejected because of a stale token since it was last open. */
   refusals = 0;
-  /** Requests of the user for progress that have no answer yet. */
+  /** Number of progress requests from the application that are still awaiting a response. */
   progressWanted = 0;
   readonly #request: Omit<WatchCreateRequest, "streamId">;
   readonly #queue: Unread[] = [];
-  /** Events of the first response in the queue that were read. */
+  /** Number of events already read from the response at the head of the queue. */
   #eventsRead = 0;
-  /** It has brought something since the last `checkIdle`. */
+  /** Whether the stream has received data since the last call to `checkIdle`. */
   #isBusy = false;
   #sequence = 0n;
   #fragments: Event[] = [];
@@ -55,7 +55,7 @@ export class WatchStream {
   #fragmentBytes = 0;
   #readMessages = 0;
   #readBytes = 0;
-  /** What the server may still send. */
+  /** The server's remaining flow-control credit. */
   #creditMessages = 0;
   #creditBytes = 0;
   #wake: (() => void) | undefined;
@@ -65,7 +65,7 @@ export class WatchStream {
     this.nextRevision = BigInt(request.startRevision ?? 0);
   }
 
-  /** Begins a stream in a new session; returns what to send. */
+  /** Starts a stream in a new session and returns the create request to send. */
   open(id: number): WatchCreateRequest {
     this.id = id;
     this.#sequence = 0n;
@@ -79,20 +79,22 @@ export class WatchStream {
     return this.#request.needLeader ?? false;
   }
 
-  /** Its session is over; what was not complete will come again. */
+  /**
+   * Marks the stream as disconnected and discards any incomplete response, which will be resent when the watch resumes.
+   */
   suspend(): void {
     this.id = 0;
     this.#fragments = [];
     this.#fragmentMessages = this.#fragmentBytes = 0;
   }
 
-  /** Whether it needs a stream, and so little is unread that a new initial credit is due. */
+  /** Whether the watch needs a stream and has few enough unread responses to open one with full credit. */
   get canOpen(): boolean {
     const isWanted = this.id === 0 && !this.isClosed && this.error === undefined;
     return isWanted && this.#queue.length <= MESSAGES_STEP;
   }
 
-  /** Takes a response whose body has so many bytes; says what is wrong with it, if anything. */
+  /** Processes a response with the given body size. Returns an error message if the response violates the protocol. */
   receive(response: WatchResponse, bytes: number): string | undefined {
     this.#sequence += 1n;
     if (response.sequence !== this.#sequence) return `a watch response was lost before number ${response.sequence}`;
@@ -148,22 +150,22 @@ export class WatchStream {
     if (complete > this.nextRevision) this.nextRevision = complete;
   }
 
-  /** Whether the stream has brought nothing since the last call, and has nothing unread. */
+  /** Returns whether the stream has received nothing since the previous call and has no unread responses. */
   checkIdle(): boolean {
     const isIdle = !this.#isBusy && this.#sequence > 0n && this.#queue.length === 0;
     this.#isBusy = false;
     return isIdle;
   }
 
-  /** The first revision that was not read completely. */
+  /** The first revision that has not been fully read. */
   get unreadRevision(): bigint {
     const next = this.#queue.find(({ response }) => response.events.length > 0);
     return next?.response.events[this.#eventsRead]?.kv.modRevision ?? this.nextRevision;
   }
 
   /**
-   * The next response, cut to this many events; undefined if there is none yet. Throws the error that ended the
-   * watch.
+   * Returns the next response, limited to `eventsMax` events, or undefined if none is available yet. If the watch
+   * has failed and the queue is empty, throws the watch's error.
    */
   take(eventsMax: number): WatchResponse | undefined {
     const [next] = this.#queue;
@@ -187,7 +189,7 @@ export class WatchStream {
     this.#readBytes += bytes;
   }
 
-  /** The credit to grant now, undefined if it can wait. */
+  /** Returns the credit to grant, or undefined if too little has been consumed so far. */
   credit(): Credit | undefined {
     if (this.id === 0 || this.error !== undefined) return undefined;
     if (this.#readMessages < MESSAGES_STEP && this.#readBytes < BYTES_STEP) return undefined;
@@ -198,7 +200,7 @@ export class WatchStream {
     return credit;
   }
 
-  /** Resolves at the next news: something to read, the creation, or the end. */
+  /** Resolves when a response becomes available, or when the watch is created or terminated. */
   news(): Promise<void> {
     return new Promise((resolve) => {
       const earlier = this.#wake;

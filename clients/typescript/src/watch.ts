@@ -1,4 +1,4 @@
-/** A watch as its user sees it: something to iterate over that survives its sessions. */
+/** The public watch API, which exposes a watch as an async iterable that resumes across sessions. */
 import { onAbort } from "./abort.js";
 import { encode } from "./codec.js";
 import { encodable, notConnected, ZetcdError } from "./errors.js";
@@ -8,11 +8,11 @@ import type { Session } from "./session.js";
 import { WatchStream } from "./stream.js";
 
 /**
- * Events in the order of their revisions, none lost and none twice, whatever happens to members and connections.
- * To leave the loop ends the watch. One loop at a time.
+ * Yields events in revision order, without gaps or duplicates, even when members or connections fail. Exiting the
+ * loop closes the watch. Only one loop may iterate over a watch at a time.
  */
 export class Watch implements AsyncIterable<Event> {
-  /** Everything before this revision has been read: a later watch that starts here misses nothing. */
+  /** All events before this revision have been read, so a new watch can start here without missing any. */
   nextRevision: bigint;
   readonly #session: Session;
   readonly #stream: WatchStream;
@@ -29,7 +29,7 @@ export class Watch implements AsyncIterable<Event> {
     });
   }
 
-  /** Begins a watch; resolves once the server has it. */
+  /** Starts a watch, and resolves once the server has created it. */
   static async open(
     session: Session,
     request: Omit<WatchCreateRequest, "streamId">,
@@ -63,7 +63,7 @@ export class Watch implements AsyncIterable<Event> {
     }
   }
 
-  /** Where the store was when the watch was created. */
+  /** The store revision at the time the watch was created. */
   get createdRevision(): bigint {
     return this.#stream.createdRevision;
   }
@@ -72,7 +72,7 @@ export class Watch implements AsyncIterable<Event> {
     return this.#stream.isClosed;
   }
 
-  /** Single events. */
+  /** Iterates over individual events. */
   async *[Symbol.asyncIterator](): AsyncGenerator<Event, undefined> {
     try {
       for (let next = await this.#next(1); next !== undefined; next = await this.#next(1)) {
@@ -85,7 +85,10 @@ export class Watch implements AsyncIterable<Event> {
     return undefined;
   }
 
-  /** Events by revision: all that happened in one revision are in one response. Progress has no events. */
+  /**
+   * Iterates over watch responses. The events of one revision are never split across responses. Progress notifications
+   * contain no events.
+   */
   async *responses(): AsyncGenerator<WatchResponse, undefined> {
     try {
       for (let next = await this.#next(Infinity); next !== undefined; next = await this.#next(Infinity)) yield next;
@@ -95,12 +98,15 @@ export class Watch implements AsyncIterable<Event> {
     return undefined;
   }
 
-  /** Asks for a response without events that says how far everything was sent; none comes while it catches up. */
+  /**
+   * Requests a progress notification: a response with no events, confirming that all events up to its revision have
+   * been sent. No notification is sent while the watch is catching up.
+   */
   requestProgress(): void {
     this.#session.watches.requestProgress(this.#stream);
   }
 
-  /** Ends the watch, and the loop that reads it. */
+  /** Closes the watch and terminates any loop that is iterating over it. */
   close(): void {
     this.#forgetSignal();
     if (this.#stream.isClosed) return;
@@ -115,7 +121,7 @@ export class Watch implements AsyncIterable<Event> {
 
   async #next(eventsMax: number): Promise<WatchResponse | undefined> {
     for (;;) {
-      // The user is done with what came before.
+      // The caller has finished processing all previously returned events.
       this.nextRevision = this.#stream.unreadRevision;
       this.#signal?.throwIfAborted();
       if (this.#stream.isClosed) return undefined;

@@ -1,4 +1,6 @@
-/** The watches of a client across sessions: opens their streams, grants credit, and keeps idle ones up to date. */
+/**
+ * Manages a client's watches across sessions by opening streams, granting credit and keeping idle watches up to date.
+ */
 import type { Connector } from "./connector.js";
 import { closed, notConnected, ZetcdError } from "./errors.js";
 import { bodyOf, HEADER_BYTES, packFrame } from "./frame.js";
@@ -6,12 +8,12 @@ import type { Login } from "./login.js";
 import { FRAMES } from "./messages.js";
 import type { WatchStream } from "./stream.js";
 
-/** The feature of members that do not ignore `needLeader`. */
+/** The feature that a member advertises if it supports `needLeader`. */
 const NEED_LEADER = "need-leader";
-/** Milliseconds between two requests for progress of an idle watch. */
+/** Interval in milliseconds between progress requests for an idle watch. */
 const IDLE_MS = 5000;
 
-/** What watches need of the session. */
+/** The session interface that watches depend on. */
 export interface Carrier {
   readonly connector: Connector;
   /** Whether requests may be sent. */
@@ -26,7 +28,7 @@ export class Watches {
   readonly #session: Carrier;
   readonly #login: Login;
   readonly #all = new Set<WatchStream>();
-  /** Those that are open in the current session, by stream id. */
+  /** The streams that are open in the current session, keyed by stream id. */
   readonly #open = new Map<number, WatchStream>();
   #idleTimer: NodeJS.Timeout | undefined;
 
@@ -43,7 +45,7 @@ export class Watches {
     return this.#open.size;
   }
 
-  /** Begins a watch, which continues across sessions until `remove` or an error. */
+  /** Starts a watch. The watch resumes in each new session until it fails or `remove` is called. */
   add(stream: WatchStream): void {
     if (this.#session.connector.state === "closed") throw closed();
     this.#all.add(stream);
@@ -58,7 +60,7 @@ export class Watches {
     stream.suspend();
   }
 
-  /** To be called after something was read: opens the stream if that had to wait, and grants credit. */
+  /** Grants credit, and opens the stream if it was waiting for its backlog to drain. Call this after each read. */
   afterRead(stream: WatchStream): void {
     this.#openStream(stream);
     const credit = stream.credit();
@@ -93,18 +95,18 @@ export class Watches {
     if (stream !== undefined) this.#ended(stream, error);
   }
 
-  /** A session is ready. */
+  /** Opens a stream for each watch when a session becomes ready. */
   resume(): void {
     for (const stream of this.#all) this.#openStream(stream);
   }
 
-  /** The session is over. */
+  /** Suspends all watches when the session closes. */
   suspend(): void {
     this.#open.clear();
     for (const stream of this.#all) stream.suspend();
   }
 
-  /** Ends every watch with this error. */
+  /** Fails every watch with the given error. */
   fail(error: ZetcdError): void {
     for (const stream of this.#all) {
       stream.error = error;
@@ -115,12 +117,16 @@ export class Watches {
 
   close(): void {
     clearInterval(this.#idleTimer);
-    // A reader is done; a caller that waits for the creation must learn why there is none.
+    // Established watches close normally, but a caller that is still waiting for its watch to be created must get an
+    // error.
     for (const stream of this.#all) stream.isClosed = stream.isCreated;
     this.fail(closed());
   }
 
-  /** Without progress, a compaction would end an idle watch at its next reconnect, although it has missed nothing. */
+  /**
+   * Requests progress notifications for idle watches. Without these, a compaction would cause an idle watch to fail on
+   * the next reconnect, even though it has missed no events.
+   */
   readonly #keepUp = (): void => {
     for (const stream of this.#open.values()) if (stream.checkIdle()) this.#send(stream, "WatchProgressRequest");
   };

@@ -55,7 +55,7 @@ test("a change without an answer has an unknown outcome, a read has none", async
   const [client] = await connected(context, (received, gateway) => {
     if (received.message["kind"] === "DeleteRangeRequest") gateway.reply(received, "DeleteRangeResponse", { header });
   });
-  // Each deletion waits for a session, so that the short time is not spent on connecting.
+  // Each delete establishes a session first, so that the short timeouts below are not used up by connecting.
   await client.delete("a");
   await assert.rejects(client.put("a", "1", { timeout: 200 }), fails("UnknownOutcome", "unknown"));
   await client.delete("a");

@@ -1,4 +1,7 @@
-/** Against a real cluster: `ZETCD_ENDPOINTS=tcp://127.0.0.1:2382 npm test`. It writes below `zetcd-node-test/`. */
+/**
+ * Integration tests against a real cluster. Run them with `ZETCD_ENDPOINTS=tcp://127.0.0.1:2382 npm test`. They write
+ * keys under `zetcd-node-test/`.
+ */
 import assert from "node:assert/strict";
 import { randomUUID } from "node:crypto";
 import { once } from "node:events";

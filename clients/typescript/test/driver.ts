@@ -1,4 +1,7 @@
-/** The driver of protocol/conformance/README.md: commands in, answers out, a line of JSON each. */
+/**
+ * The conformance test driver described in protocol/conformance/README.md. It reads commands and writes responses, one
+ * JSON object per line.
+ */
 import { createInterface } from "node:readline";
 
 import { Client, ZetcdError, type CurveFiles, type Lease, type Lock, type Watch } from "../src/index.js";

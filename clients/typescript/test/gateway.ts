@@ -1,4 +1,4 @@
-/** A member for tests: a ROUTER that answers as the test says. */
+/** A fake member for tests, implemented as a ROUTER socket whose responses are scripted by the test. */
 import { Router } from "zeromq";
 
 import { decode } from "../src/codec.js";
@@ -31,12 +31,12 @@ const names = new Map(Object.entries(MESSAGES).map(([name, { tag }]) => [tag, na
 
 export class Gateway {
   endpoint = "";
-  /** Messages that came, by name, in order; HELLO is answered without the test. */
+  /** The names of the messages received, in order. The gateway responds to HELLO automatically. */
   readonly log: string[] = [];
   readonly #socket: Router;
   readonly #answer: (received: Received, gateway: Gateway) => void;
 
-  /** With `secretKey` it encrypts. */
+  /** Pass `secretKey` to enable encryption. */
   constructor(answer: (received: Received, gateway: Gateway) => void, secretKey?: string) {
     const curve = secretKey === undefined ? {} : { curveServer: true, curveSecretKey: secretKey };
     this.#socket = new Router({ linger: 0, sendHighWaterMark: 100_000, sendTimeout: 0, ...curve });
@@ -77,7 +77,7 @@ export class Gateway {
   }
 }
 
-/** A promise that the test resolves. */
+/** Returns a promise together with the function that resolves it. */
 export function resolvable<T>(): { readonly promise: Promise<T>; resolve: (value: T) => void } {
   let resolve!: (value: T) => void;
   const promise = new Promise<T>((settle) => {

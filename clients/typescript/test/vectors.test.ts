@@ -1,4 +1,4 @@
-/** Every frame of protocol/vectors/codec.json is read as it says there, and written again. */
+/** Checks that every frame in protocol/vectors/codec.json decodes to the expected value and re-encodes correctly. */
 import assert from "node:assert/strict";
 import { readFileSync } from "node:fs";
 import { test } from "node:test";
@@ -25,7 +25,7 @@ const { vectors, unreadable } = JSON.parse(readFileSync(path, "utf8")) as {
   unreadable: { name: string; frame: string; message: string }[];
 };
 
-/** A value of a vector as the client has it. */
+/** Converts a value from a test vector to the client's representation. */
 function value(type: FieldType, given: unknown): unknown {
   if (given !== null && typeof given === "object" && "int" in given) return BigInt(given.int as string);
   if (given !== null && typeof given === "object" && "hex" in given) return Buffer.from(given.hex as string, "hex");
@@ -86,7 +86,7 @@ interface Refusal {
 test("what a server cannot decode is refused here too", () => {
   const file = new URL("../../../../protocol/vectors/server.json", import.meta.url);
   const known = JSON.parse(readFileSync(file, "utf8")) as { vectors: Refusal[] };
-  // Values of enumerations may be of a later version: those are read.
+  // Skip unknown enum values. The client accepts these because they may come from a newer protocol version.
   const refused = known.vectors.filter((each) => each.refused === "body" && !/unknown (sort|compare)/.test(each.name));
   assert.ok(refused.length > 10);
   for (const { name, frame } of refused) {

@@ -10,7 +10,7 @@ import (
 	"zetcd"
 )
 
-// locks are those of a client, which share one lease.
+// locks holds a client's locks, which all share one lease.
 type locks struct {
 	granting sync.Mutex
 	lease    *zetcd.Lease
@@ -23,7 +23,7 @@ func (l *locks) named(do command) *zetcd.Ownership {
 	return lock
 }
 
-// liveLease returns the lease of the locks, and grants one if it has ended.
+// liveLease returns the lease that the locks share, granting a new one if there is no live lease.
 func (c *client) liveLease(ttl int) (*zetcd.Lease, error) {
 	c.locks.granting.Lock()
 	defer c.locks.granting.Unlock()
@@ -54,7 +54,8 @@ func (c *client) lock(do command) (object, error) {
 		take = lease.TryLock
 	}
 	lock, err := take(ctx, do.Key)
-	// This client refuses a second attempt of one lease, where the dialogues expect it to wait.
+	// Poll, because the conformance dialogues expect a second attempt with the same lease to wait, whereas this client
+	// rejects it.
 	for do.Do == "lock" && errors.Is(err, zetcd.ErrInUse) && ctx.Err() == nil {
 		time.Sleep(10 * time.Millisecond)
 		lock, err = take(ctx, do.Key)

@@ -1,4 +1,5 @@
-// Command driver lets the dialogues of protocol/conformance try this client. Their README says what it does.
+// Command driver connects this client to the test dialogues in protocol/conformance. See the README there for
+// details.
 package main
 
 import (
@@ -15,7 +16,7 @@ import (
 	"zetcd/curve"
 )
 
-// command is a line of the input, with the arguments of all commands.
+// command is one line of input. It has fields for the arguments of every command type.
 type command struct {
 	ID            int      `json:"id"`
 	Do            string   `json:"do"`
@@ -35,10 +36,10 @@ type command struct {
 	WaitMS        int      `json:"wait_ms"`
 }
 
-// object is an object of JSON.
+// object is a JSON object.
 type object = map[string]any
 
-// client is the one of the dialogue that is being played.
+// client holds the client state for the dialogue that is currently running.
 type client struct {
 	*zetcd.Client
 	context.Context

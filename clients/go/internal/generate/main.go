@@ -1,8 +1,8 @@
-// Command generate makes the types of the messages and the catalogue of errors from protocol/schema.json.
+// Command generate generates the message types and the error catalog from protocol/schema.json.
 //
 //	go generate        # in clients/go
 //
-// It writes messages.go and catalogue.go into the current directory.
+// The command writes messages.go and catalogue.go to the current directory.
 package main
 
 import (

@@ -9,7 +9,7 @@ import (
 	"unicode"
 )
 
-// schema is protocol/schema.json; protocol/README.md says what it means.
+// schema holds the contents of protocol/schema.json. The format is documented in protocol/README.md.
 type schema struct {
 	Protocol struct {
 		Magic, Major int
@@ -44,7 +44,7 @@ type field struct {
 	Default     json.RawMessage
 }
 
-// kind is the type of a field: a name, or a shape around another kind.
+// kind describes a field's type, which is either a named type or a container for other kinds.
 type kind struct {
 	name  string // of a simple type, a message or an enumeration
 	shape string // "", message, enum, array, nullable, one_of
@@ -74,7 +74,7 @@ func (k *kind) UnmarshalJSON(text []byte) error {
 	return fmt.Errorf("a type without a name: %s", text)
 }
 
-// visible returns the messages that users of the client see: requests, responses, and what they consist of.
+// visible returns the messages in the client's public API: requests, responses and the messages nested in them.
 func (s *schema) visible() map[string]bool {
 	seen := map[string]bool{}
 	var see func(k kind)
@@ -97,12 +97,12 @@ func (s *schema) visible() map[string]bool {
 	return seen
 }
 
-// initialisms are written as Go writes them.
+// initialisms maps abbreviations to their conventional Go capitalization.
 var initialisms = map[string]string{
 	"id": "ID", "kv": "KV", "kvs": "KVs", "ttl": "TTL", "urls": "URLs", "db": "DB", "ms": "MS",
 }
 
-// goName turns snake_case and UPPER_CASE into a Go name.
+// goName converts a snake_case or UPPER_CASE name to a Go identifier.
 func goName(name string) string {
 	var found strings.Builder
 	for word := range strings.SplitSeq(strings.ToLower(name), "_") {
@@ -119,7 +119,7 @@ func lowerFirst(name string) string {
 	return string(unicode.ToLower(rune(name[0]))) + name[1:]
 }
 
-// comment returns a text as the comment of what is called name.
+// comment formats text as a doc comment for the named declaration.
 func comment(name, text string) string {
 	text = strings.ReplaceAll(strings.TrimSpace(text), "\n", "\n// ")
 	if name == "" {

@@ -1,9 +1,9 @@
 //go:build unix
 
-// Command load makes the puts and gets that `python -m bench clients` measures.
+// Command load generates the put and get workload that `python -m bench clients` measures.
 //
-// It reads a spec as JSON from its standard input and writes a report, as bench/peers/loadgen does.
-// All callers share one client. The first call that fails ends the program.
+// Like bench/peers/loadgen, the command reads a JSON spec from standard input and writes a report. All callers share
+// one client. The program exits as soon as any call fails.
 package main
 
 import (
@@ -50,7 +50,7 @@ func main() {
 	}))
 }
 
-// keepCalling makes the next call as soon as the last one is answered.
+// keepCalling issues calls in a loop, starting each one as soon as the previous one completes.
 func (s *spec) keepCalling(client *zetcd.Client, rng *rand.Rand, answers *atomic.Int64) {
 	value := make([]byte, s.ValueBytes)
 	for at := range value {

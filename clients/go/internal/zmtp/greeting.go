@@ -12,8 +12,9 @@ import (
 )
 
 const (
-	// greetingHead is the signature and the version. ZeroMQ ignores the padding. Its empty line makes an HTTP
-	// server answer at once, which would otherwise be as silent as a paused member.
+	// greetingHead contains the ZMTP signature and version. The padding, which ZeroMQ ignores, includes a blank line so
+	// that an HTTP server responds immediately. Otherwise, an HTTP server would be indistinguishable from a paused
+	// member.
 	greetingHead  = "\xff\r\n\r\n\x00\x00\x00\x00\x7f\x03\x00"
 	greetingBytes = 64
 )
@@ -21,18 +22,19 @@ const (
 var (
 	// ErrWrongPort means that the peer does not speak the native protocol.
 	ErrWrongPort = errors.New("zetcd: wrong port")
-	// ErrKeysRefused means that the keys do not fit, or that only one side encrypts.
+	// ErrKeysRefused means that the keys do not match, or that encryption is enabled on only one side.
 	ErrKeysRefused = errors.New("zetcd: keys refused")
-	// ErrNoGreeting means that the peer has closed the connection during the greetings. [Probe] may find out why.
+	// ErrNoGreeting means that the peer closed the connection during the greeting exchange. [Probe] may be able to
+	// determine the cause.
 	ErrNoGreeting = errors.New("the connection was closed during the handshake: the member stops, or this is the etcd API with TLS")
 )
 
-// Refusal is why a peer does not accept this client as it is.
+// Refusal describes a configuration mismatch that causes a peer to reject this client.
 type Refusal struct {
 	// Kind is ErrWrongPort or ErrKeysRefused.
 	Kind   error
 	Reason string
-	// IsStated says that a ZeroMQ peer has said so. Otherwise it was inferred.
+	// IsStated is true if a ZeroMQ peer explicitly reported the reason, and false if the reason was inferred.
 	IsStated bool
 }
 
@@ -44,9 +46,10 @@ func wrongPort(reason string) error {
 	return &Refusal{Kind: ErrWrongPort, Reason: reason + " (the native protocol's default port is 2382)"}
 }
 
-// Probe returns the [Refusal] that a peer's greeting shows, or nil.
+// Probe inspects a peer's greeting and returns a [Refusal] if the peer is incompatible, or nil otherwise.
 //
-// ZeroMQ drops its own greeting when it reads another mechanism, so Probe does not name one.
+// Probe does not announce a security mechanism, because ZeroMQ discards its own greeting when it sees a mechanism
+// mismatch.
 func Probe(ctx context.Context, conn net.Conn, m Mechanism) error {
 	defer context.AfterFunc(ctx, func() { _ = conn.SetDeadline(time.Unix(1, 0)) })()
 	c := &Conn{net: conn, reader: bufio.NewReader(conn)}
@@ -57,7 +60,7 @@ func Probe(ctx context.Context, conn net.Conn, m Mechanism) error {
 	return nil
 }
 
-// greet sends the first bytes of the own greeting, and checks the peer's.
+// greet sends our greeting, truncated to the given length, and validates the peer's greeting.
 func (c *Conn) greet(m Mechanism, length int) error {
 	own := "NULL"
 	if m != nil {
@@ -67,7 +70,7 @@ func (c *Conn) greet(m Mechanism, length int) error {
 	copy(greeting, greetingHead+own)
 	_, err := c.net.Write(greeting[:length])
 	if err == nil {
-		// What speaks another protocol may never send 64 bytes.
+		// Check the first byte on its own, because a server that speaks another protocol may never send all 64 bytes.
 		_, err = io.ReadFull(c.reader, greeting[:1])
 	}
 	if err == nil && greeting[0] != greetingHead[0] {

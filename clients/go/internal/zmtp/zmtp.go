@@ -1,6 +1,7 @@
-// Package zmtp speaks ZMTP 3.0, the wire protocol of ZeroMQ, as far as one DEALER with one peer needs it.
+// Package zmtp implements the subset of ZMTP 3.0, the ZeroMQ wire protocol, that a DEALER socket with a single peer
+// requires.
 //
-// A [Conn] reads one message at a time and writes batches of them. Messages have one frame each.
+// A [Conn] reads messages one at a time and writes them in batches. Each message consists of a single frame.
 package zmtp
 
 import (
@@ -21,31 +22,33 @@ const (
 	flagLong    = 2
 	flagCommand = 4
 
-	// Commands have a few hundred bytes, also with keys in them.
+	// commandBytesMax limits the size of a command. Even commands that contain keys are only a few hundred bytes long.
 	commandBytesMax = 64 << 10
-	// Memory for a message grows by this much as its bytes arrive, whatever length it claims.
+	// chunkBytes is the increment by which a message buffer grows as data arrives, regardless of the declared length.
 	chunkBytes = 1 << 20
 )
 
-// A Mechanism encrypts connections. A nil one leaves them unencrypted.
+// A Mechanism encrypts connections. A nil Mechanism disables encryption.
 type Mechanism interface {
-	// Name is what the greeting says, for example CURVE.
+	// Name returns the mechanism name to send in the greeting, such as CURVE.
 	Name() string
-	// Handshake agrees on keys with the peer at address. The metadata goes with it.
+	// Handshake negotiates keys with the peer at address, and sends metadata as part of the exchange.
 	Handshake(conn *Conn, address string, metadata []byte) (Cipher, error)
 }
 
-// A Cipher turns messages into what travels, and back.
+// A Cipher encrypts outgoing messages and decrypts incoming ones.
 type Cipher interface {
-	// Seal appends the encrypted body of a frame to dst.
+	// Seal encrypts a frame body and appends the result to dst.
 	Seal(dst, body []byte, isCommand bool) []byte
-	// Open decrypts the body of a frame, and says what was encrypted with it: is it a command, do more follow?
+	// Open decrypts a frame body and its flags, which indicate whether the frame is a command and whether more frames
+	// follow.
 	Open(sealed []byte) (body []byte, isCommand, more bool, err error)
 }
 
-// Conn is a connection after its handshake. One goroutine may read while another one writes.
+// Conn is a connection that has completed its handshake. One goroutine may read while another writes.
 type Conn struct {
-	// OnPing gets the answer to a PING of ZeroMQ, which belongs into the next batch. Set it before reading.
+	// OnPing is called with the reply to a ZeroMQ PING, and should add that reply to the next batch. Set it before
+	// calling Read.
 	OnPing func(pong []byte)
 
 	net      net.Conn
@@ -57,7 +60,8 @@ type Conn struct {
 	sealed   []byte
 }
 
-// Handshake makes a Conn of a new connection, until ctx ends. No message may be longer than frameMax.
+// Handshake performs the ZMTP handshake on a new connection, and aborts if ctx is done. The returned Conn rejects
+// messages larger than frameMax.
 func Handshake(ctx context.Context, conn net.Conn, socket string, m Mechanism, frameMax int) (*Conn, error) {
 	c := &Conn{net: conn, reader: bufio.NewReaderSize(conn, 64<<10), frameMax: frameMax, started: time.Now()}
 	stop := context.AfterFunc(ctx, func() { _ = conn.SetDeadline(time.Unix(1, 0)) })
@@ -91,13 +95,13 @@ func (c *Conn) handshake(socket string, m Mechanism) error {
 	return err
 }
 
-// AppendProperty appends a property of a handshake.
+// AppendProperty appends a handshake metadata property to dst.
 func AppendProperty(dst []byte, name, value string) []byte {
 	dst = append(append(dst, byte(len(name))), name...)
 	return append(binary.BigEndian.AppendUint32(dst, uint32(len(value))), value...)
 }
 
-// WriteCommand sends a command of a handshake.
+// WriteCommand sends a handshake command.
 func (c *Conn) WriteCommand(name string, body []byte) error {
 	_, err := c.net.Write(AppendCommand(nil, name, body))
 	return err
@@ -109,7 +113,7 @@ func AppendCommand(dst []byte, name string, body []byte) []byte {
 	return append(append(append(dst, byte(len(name))), name...), body...)
 }
 
-// ReadCommand returns the body of the next command, which must have this name.
+// ReadCommand reads the next command and returns its body. It fails if the command does not have the given name.
 func (c *Conn) ReadCommand(name string) ([]byte, error) {
 	flags, size, err := c.readHead()
 	if err != nil {
@@ -170,7 +174,8 @@ func (c *Conn) Read() ([]byte, error) {
 	}
 }
 
-// obey does what a command asks for. ZeroMQ sends PING with two bytes of time and a context for the PONG.
+// obey handles a command from the peer. A ZeroMQ PING contains a two-byte TTL, followed by a context to echo in the
+// PONG.
 func (c *Conn) obey(command []byte) error {
 	switch name, body := cutName(command); name {
 	case "ERROR":
@@ -217,10 +222,11 @@ func (c *Conn) readBody(size uint64) ([]byte, error) {
 
 func (c *Conn) hear() { c.heard.Store(int64(time.Since(c.started))) }
 
-// Heard returns when the newest part of a message came. Commands do not count: ZeroMQ answers them by itself.
+// Heard returns the time at which message data was last received. Commands are not counted, because ZeroMQ responds
+// to them automatically.
 func (c *Conn) Heard() time.Time { return c.started.Add(time.Duration(c.heard.Load())) }
 
-// AppendMessage appends a message, whose parts follow each other, to a batch for [Conn.Write].
+// AppendMessage appends a message, consisting of head followed by body, to a batch for [Conn.Write].
 func AppendMessage(dst []byte, head, body []byte) []byte {
 	dst = appendHead(dst, 0, len(head)+len(body))
 	return append(append(dst, head...), body...)
@@ -253,8 +259,8 @@ func (c *Conn) Write(batch []byte) error {
 	return err
 }
 
-// SetWriteDeadline limits how long writing may take from now on.
+// SetWriteDeadline sets the deadline for writes on the connection.
 func (c *Conn) SetWriteDeadline(t time.Time) error { return c.net.SetWriteDeadline(t) }
 
-// Close ends the connection, and whatever reads or writes on it.
+// Close closes the connection and interrupts any blocked reads or writes.
 func (c *Conn) Close() error { return c.net.Close() }

@@ -9,7 +9,7 @@ import (
 	"testing"
 )
 
-// dial returns both ends of a connection on this machine.
+// dial returns both ends of a loopback connection.
 func dial(t *testing.T) (client, server net.Conn) {
 	t.Helper()
 	listener, err := net.Listen("tcp", "127.0.0.1:0")

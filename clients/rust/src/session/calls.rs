@@ -1,4 +1,4 @@
-//! Calls: each is sent, repeated, refused or given up here, and is answered exactly once.
+//! Sends, retries, fails and cancels calls. Every call is completed exactly once.
 
 use super::fence::must_wait;
 use super::login::is_stale;
@@ -13,32 +13,32 @@ use std::time::Duration;
 use tokio::sync::{OwnedSemaphorePermit, oneshot};
 use tokio::time::Instant;
 
-/// Pause before a request that was refused is sent again. It doubles with each attempt.
+/// Initial delay before retrying a rejected request. The delay doubles with each attempt.
 const RETRY_PAUSE: Duration = Duration::from_millis(10);
 const RETRY_PAUSE_MAX: Duration = Duration::from_millis(500);
 
-/// One request, from the moment it is made until it has its answer.
+/// The state of one request, from submission to completion.
 pub(crate) struct Exchange {
     pub body: Vec<u8>,
-    /// For all attempts together.
+    /// The overall deadline, covering all attempts.
     pub deadline: Instant,
-    /// Whether sending it twice does no more than sending it once.
+    /// Whether the request is idempotent.
     pub is_repeatable: bool,
-    /// Whether it waits for a member that can do it.
+    /// Whether a rejected request is retried until a member can serve it.
     pub is_retried: bool,
     pub waits_for_fence: bool,
-    /// The request, if it is a log-in.
+    /// A copy of the request, retained only for logins.
     pub login: Option<Box<AuthenticateRequest>>,
     pub is_answered_by: fn(&Message) -> bool,
     pub answer: oneshot::Sender<Result<Message>>,
-    /// Its place among the calls that a client may have.
+    /// The permit that counts this call toward the client's limit on pending calls.
     pub _place: Option<OwnedSemaphorePermit>,
-    /// When the current connection may have carried it to the member.
+    /// The time at which the request was sent on the current connection. If set, the member may have received it.
     pub sent_at: Option<Instant>,
     pub attempts: usize,
     pub logins: u32,
     pub parts: Vec<KeyValue>,
-    /// Why the last attempt did not succeed.
+    /// The error from the most recent failed attempt.
     pub last_error: Option<Error>,
 }
 
@@ -50,7 +50,7 @@ impl Exchange {
         answer: oneshot::Sender<Result<Message>>,
     ) -> Self {
         Self {
-            // Who moves the leader wants to hear that this member does not lead.
+            // Do not retry a MoveLeader request, because the caller needs to know if this member is not the leader.
             is_retried: !matches!(request, Message::MoveLeaderRequest(_)),
             waits_for_fence: must_wait(&request),
             login: match &request {
@@ -75,19 +75,19 @@ impl Exchange {
         self.answer.is_closed()
     }
 
-    /// Ends it: nothing was changed, or `error` says that it may have been.
+    /// Fails the call. The request had no effect unless `error` indicates that it may have been applied.
     pub fn fail(self, error: Error) {
         let is_harmless = self.is_repeatable && error.may_have_happened();
         let error = if is_harmless { error.with_retry(Retry::Safe) } else { error };
         let _ = self.answer.send(Err(error));
     }
 
-    /// Ends it without its answer: if it was a change, nobody knows whether it happened.
+    /// Fails a call that got no response. If the request was a write, its outcome is unknown.
     pub fn end_unanswered(self, error: &Error) {
         self.fail(error.clone().with_retry(Retry::Ambiguous));
     }
 
-    /// Returns it if it may be sent on another connection, as this one is lost.
+    /// Handles a lost connection. Returns the call if it can be resent on a new connection, and fails it otherwise.
     pub fn survive(mut self, error: &Error) -> Option<Self> {
         if !self.is_repeatable {
             let error = Error::disconnected(error.to_string());
@@ -110,21 +110,21 @@ impl Exchange {
         }
         let known = self.last_error.clone();
         let obstacle = if self.sent_at.is_none() { obstacle } else { None };
-        // A call that has waited for a connection hears why the last one failed.
+        // If the call was waiting for a connection, report why the latest connection attempt failed.
         let cause = obstacle.clone().filter(|error| error.connect_failure().is_some());
         self.fail(cause.or(known).or(obstacle).unwrap_or_else(Error::timed_out));
     }
 }
 
 impl Session {
-    /// Sends a call now, or as soon as there is a session with room for it.
+    /// Sends a call immediately, or queues it until a session has capacity for it.
     pub fn submit(&mut self, call: Exchange, now: Instant) {
         self.deadline_at = earliest(self.deadline_at, call.deadline);
         self.waiting.push_back(call);
         self.proceed(now);
     }
 
-    /// Sends the calls that wait, or connects for them.
+    /// Sends the waiting calls, or starts connecting if the session is idle.
     pub(super) fn proceed(&mut self, now: Instant) {
         self.send_waiting(now);
         if self.state == State::Idle {
@@ -159,7 +159,7 @@ impl Session {
             return call.fail(Error::refused(Reason::RequestTooLarge).with_detail(detail));
         }
         self.last_id += 1;
-        // Rounded up: 0 would mean that there is no deadline.
+        // Round up, because 0 would mean no deadline.
         let left = call.deadline.saturating_duration_since(now).as_millis() + 1;
         let deadline_ms = u32::try_from(left).unwrap_or(u32::MAX);
         let frame = Frame { kind: kind::REQ, id: self.last_id, deadline_ms, body: &call.body };
@@ -173,7 +173,7 @@ impl Session {
             self.logged_in(frame.expect()?, now);
             return Ok(());
         }
-        // It is read while it is in flight, so that a broken answer ends it like a lost one.
+        // Keep the call in flight while decoding, so that a malformed response is handled like a lost one.
         if !self.inflight.contains_key(&frame.id) {
             return Ok(());
         }
@@ -213,7 +213,7 @@ impl Session {
         Ok(())
     }
 
-    /// Tries again what may be tried again while there is time; else the call has failed.
+    /// Schedules a retry for a rejected call if that is safe and the deadline allows it. Otherwise, fails the call.
     pub(super) fn call_refused(&mut self, id: u64, mut call: Exchange, error: Error, now: Instant) {
         if self.login.mends(&error, call.logins) {
             call.wait(error);
@@ -250,7 +250,7 @@ impl Session {
         }
     }
 
-    /// Continues at the next member, where a refused watch or log-in begins again with the session.
+    /// Fails over from a learner to the next member. A rejected watch or login is restarted in the new session.
     pub(super) fn leave_learner(&mut self, id: u64, error: Error, now: Instant) {
         if let Some(mut call) = self.inflight.remove(&id) {
             call.wait(error.clone());
@@ -260,7 +260,8 @@ impl Session {
         self.send_waiting(now);
     }
 
-    /// Lets the requests that the member has not read wait for the next session; 0 = it has not said which.
+    /// Requeues the requests that the member did not read, to be sent in the next session. `first_unread_id` is 0 if
+    /// the member did not report it.
     pub(super) fn take_back(&mut self, first_unread_id: i64, error: &Error) {
         let Ok(first @ 1..) = u64::try_from(first_unread_id) else {
             return;
@@ -271,7 +272,7 @@ impl Session {
         }
     }
 
-    /// Forgets the calls that nobody waits for any more.
+    /// Discards calls whose callers are no longer waiting for a result.
     pub fn reap(&mut self, now: Instant) {
         self.waiting.retain(|call| !call.is_abandoned());
         self.held.retain(|call| !call.is_abandoned());
@@ -281,7 +282,7 @@ impl Session {
         self.tend_fence(now);
     }
 
-    /// Gives up on some of the calls in flight, and returns them.
+    /// Cancels and returns the in-flight calls that match the predicate.
     fn cancel(&mut self, is_chosen: impl Fn(&Exchange) -> bool) -> Vec<Exchange> {
         let chosen = self.inflight.iter().filter(|(_, call)| is_chosen(call));
         let ids: Vec<_> = chosen.map(|(id, _)| *id).collect();
@@ -296,7 +297,7 @@ impl Session {
         calls
     }
 
-    /// Ends every call whose deadline has passed.
+    /// Fails every call whose deadline has passed.
     pub(super) fn expire(&mut self, now: Instant) {
         self.deadline_at = None;
         let obstacle = self.obstacle();

@@ -1,7 +1,8 @@
-//! Fences the writes whose outcome is unknown, so that none of them happens later (protocol, 15.6).
+//! Fences writes with an unknown outcome so that they cannot be applied later. See section 15.6 of the protocol
+//! specification.
 //!
-//! While a fence is pending, writes and linearizable reads wait in `Session::held`. So all writes that
-//! it has to cover were sent in one session.
+//! While a fence is pending, writes and linearizable reads wait in `Session::held`. As a result, the writes that a
+//! fence must cover all come from the same session.
 
 use super::login::is_stale;
 use super::{Exchange, Session};
@@ -13,13 +14,14 @@ use std::time::Duration;
 use tokio::sync::oneshot;
 use tokio::time::Instant;
 
-/// The feature of HELLO and WELCOME.
+/// The feature name that advertises fencing support in HELLO and WELCOME.
 pub(super) const FEATURE: &str = "fence";
-/// Bounds of the time that one call of a fence has. With less, no answer might ever come in time.
+/// Bounds on the timeout for a single fence call. If the timeout were too short, every attempt could time out before
+/// its response arrived.
 const TIMEOUT_MIN: Duration = Duration::from_secs(1);
 const TIMEOUT_MAX: Duration = Duration::from_secs(86_400);
 
-/// What the handles of a client can see of its fences.
+/// The fencing status that is shared with the client's handles.
 #[derive(Debug, Default)]
 pub(crate) struct Guarantee {
     has_fence: AtomicBool,
@@ -31,7 +33,7 @@ impl Guarantee {
         self.has_fence.load(Ordering::Acquire)
     }
 
-    /// Whether the client has ever given up on a write that it could not fence.
+    /// Returns whether the client has ever abandoned a write without being able to fence it.
     pub fn has_unfenced_write(&self) -> bool {
         self.has_unfenced_write.load(Ordering::Acquire)
     }
@@ -41,7 +43,8 @@ impl Guarantee {
 pub(super) struct Fence {
     pub guarantee: Arc<Guarantee>,
     pending: Option<FenceRequest>,
-    /// The call that carries it: the id that it covers, and its answer.
+    /// The fence call in progress. Holds the highest request id that the call covers and the receiver for its
+    /// response.
     call: Option<(u64, oneshot::Receiver<Result<Message>>)>,
 }
 
@@ -54,7 +57,7 @@ impl Fence {
         self.guarantee.has_fence.store(has_fence, Ordering::Release);
     }
 
-    /// Ignores how its call ends. Another one follows.
+    /// Discards the current fence call and its result. The fence remains pending, so a new call will be made.
     pub fn forget_call(&mut self) {
         self.call = None;
     }
@@ -66,7 +69,7 @@ impl Fence {
         self.guarantee.has_unfenced_write.store(true, Ordering::Release);
     }
 
-    /// Takes the answer of its call, if that has ended.
+    /// Processes the result of the fence call if the call has completed.
     fn settle(&mut self) {
         let Some((last_id, answer)) = &mut self.call else {
             return;
@@ -89,7 +92,8 @@ fn is_final(error: &Error) -> bool {
     error.retry() == Retry::Never || error.reason().is_some_and(is_stale)
 }
 
-/// Whether a request could show, or be overwritten by, a write that is not fenced yet.
+/// Returns whether a request must wait for a pending fence, because an unfenced write could affect what the request
+/// reads or overwrite what it writes.
 pub(super) fn must_wait(request: &Message) -> bool {
     match request {
         Message::RangeRequest(range) => !range.serializable,
@@ -103,7 +107,7 @@ pub(super) fn must_wait(request: &Message) -> bool {
 }
 
 impl Session {
-    /// Notes that a call of the current session ends without a certain answer. Its caller is told afterwards.
+    /// Records that a call in the current session has an unknown outcome. This runs before the caller is notified.
     pub(super) fn abandon(&mut self, id: u64, call: &Exchange) {
         if call.is_repeatable {
             return;
@@ -116,7 +120,8 @@ impl Session {
         self.fence.pending = Some(FenceRequest { fence_secret, last_id, ..Default::default() });
     }
 
-    /// Sends the pending fence, or the calls that have waited for it. Every event of the session ends with this.
+    /// Sends the pending fence, or releases the held calls once the fence has completed. This runs at the end of
+    /// every session event.
     pub(super) fn tend_fence(&mut self, now: Instant) {
         self.fence.settle();
         match self.fence.pending.clone() {

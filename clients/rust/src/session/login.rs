@@ -1,4 +1,4 @@
-//! Who a session speaks for: user, password and token, and which refusals a new log-in mends.
+//! Manages a session's user name, password and token, and determines which errors a new login can resolve.
 
 use super::{Session, State};
 use crate::error::{Error, Retry};
@@ -9,18 +9,18 @@ use crate::request::encode;
 use std::time::Duration;
 use tokio::time::Instant;
 
-/// Times that one request may cause a log-in.
+/// Maximum number of logins that a single request can trigger.
 const LOGINS_MAX: u32 = 3;
 
 pub(super) struct Login {
     user: String,
     password: String,
     token: String,
-    /// Of the newest log-in.
+    /// The id of the most recent login request.
     pub request_id: u64,
 }
 
-/// Whether a refusal concerns who asks, and not what was asked.
+/// Returns whether an error was caused by a stale auth token rather than by the request itself.
 pub(super) fn is_stale(reason: Reason) -> bool {
     matches!(reason, Reason::InvalidAuthToken | Reason::AuthOldRevision)
 }
@@ -35,7 +35,8 @@ impl Login {
         &self.token
     }
 
-    /// Keeps a log-in that the program has made itself, for later sessions and tokens.
+    /// Saves the credentials from an explicit login by the application, for use in later sessions and token
+    /// refreshes.
     pub fn adopt(&mut self, request: AuthenticateRequest, token: String) {
         (self.user, self.password, self.token) = (request.name, request.password, token);
     }
@@ -48,19 +49,19 @@ impl Login {
         !self.user.is_empty() && self.token.is_empty()
     }
 
-    /// Whether it is worth the while to log in again after `error`, and after so many attempts.
+    /// Returns whether to log in again after `error`, given the number of logins already attempted.
     pub fn mends(&self, error: &Error, attempts: u32) -> bool {
         let Some(reason) = error.reason() else {
             return false;
         };
-        // With a token, it is the name in the request that is empty.
+        // If the client has a token, UserEmpty refers to a user name in the request, so logging in would not help.
         let is_nobody = reason == Reason::UserEmpty && self.token.is_empty();
         !self.user.is_empty() && attempts < LOGINS_MAX && (is_stale(reason) || is_nobody)
     }
 }
 
 impl Session {
-    /// Asks for a token; nothing else is sent until there is one.
+    /// Requests an auth token. No other requests are sent until the token arrives.
     pub(super) fn log_in(&mut self, now: Instant) {
         self.state = State::LoggingIn;
         self.last_id += 1;
@@ -77,7 +78,8 @@ impl Session {
         self.timer_at = Some(now + timeout);
     }
 
-    /// Logs in because the request or stream `id` was refused, unless somebody did since it was sent.
+    /// Logs in again after the request or stream `id` was rejected, unless the session has already done so since
+    /// sending it.
     pub(super) fn log_in_after(&mut self, id: u64, now: Instant) {
         if self.state == State::Ready && id > self.login.request_id {
             self.log_in(now);
@@ -95,7 +97,7 @@ impl Session {
     pub(super) fn login_refused(&mut self, error: Error, now: Instant) {
         self.login.forget_token();
         match error.reason() {
-            // Everybody is served: authentication is off, or the member does not know it.
+            // No login is required, because authentication is disabled or the member does not support it.
             Some(Reason::AuthNotEnabled | Reason::UnknownMessage | Reason::NotImplementedYet) => {
                 self.serve(now);
             }

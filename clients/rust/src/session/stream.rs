@@ -1,16 +1,16 @@
-//! One watch across connections: where it stands, its order, its credit, and what is not read yet.
+//! The state of one watch across connections: its resume revision, sequence number, credit and unread responses.
 //!
-//! - `next_revision` is the first revision of which not everything was delivered. A new stream starts there,
+//! - `next_revision` is the first revision not yet fully delivered. A new stream starts there,
 //!   so nothing is lost or repeated.
-//! - Fragments of a revision are put together before anybody sees them.
-//! - Credit is granted only for what was read, so that a member never sends much more than that.
+//! - The fragments of a revision are reassembled before they are delivered.
+//! - Credit is granted only as responses are read, so a member never gets far ahead of the reader.
 
 use crate::error::{Error, Result};
 use crate::messages::{Event, WatchCreateRequest, WatchCredit, WatchResponse};
 use tokio::sync::{mpsc, oneshot};
 use tokio::time::Instant;
 
-/// Responses and bytes with which a stream begins.
+/// A stream's initial credit, in responses and bytes.
 pub(crate) const CREDIT: Credit = Credit { messages: 1024, bytes: 4 << 20 };
 
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
@@ -25,17 +25,17 @@ impl Credit {
         self.bytes += other.bytes;
     }
 
-    /// Whether it is worth a frame.
+    /// Returns whether enough credit has accumulated to justify sending a frame.
     pub fn is_due(self) -> bool {
         self.messages >= CREDIT.messages / 4 || self.bytes >= CREDIT.bytes / 4
     }
 }
 
-/// A response on its way to who reads it.
+/// A response that is queued for the watch's reader.
 #[derive(Debug)]
 pub(crate) struct Delivery {
     pub stream_id: u64,
-    /// What reading it gives back.
+    /// The credit that is released when this response is read.
     pub credit: Credit,
     pub response: WatchResponse,
 }
@@ -43,34 +43,34 @@ pub(crate) struct Delivery {
 pub(crate) struct Stream {
     pub request: WatchCreateRequest,
     reader: mpsc::UnboundedSender<Result<Delivery>>,
-    /// Who waits until the server has the watch, and for how long.
+    /// The channel to notify once the server has created the watch, and the deadline for creation.
     creation: Option<(oneshot::Sender<Result<i64>>, Instant)>,
     /// 0 = it is not open on the current connection.
     pub stream_id: u64,
     is_created: bool,
     next_revision: i64,
     expected_sequence: i64,
-    /// What the member may still send.
+    /// The member's remaining flow-control credit.
     credit: Credit,
     fragments: Vec<Event>,
     fragments_credit: Credit,
-    /// What was read since credit was granted.
+    /// The credit consumed since the last grant.
     consumed: Credit,
-    /// Delivered responses that are not read, as far as the reader has said.
+    /// Number of delivered responses that the reader has not yet reported as read.
     unread: i64,
     pub logins: u32,
-    /// The user has asked for progress, and the request is not sent yet.
+    /// Whether the application has made a progress request that has not been sent yet.
     pub is_progress_wanted: bool,
-    /// The user has asked for progress, and has not got it yet.
+    /// Whether the application is waiting for a progress notification that it requested.
     pub is_progress_awaited: bool,
-    /// Whether events have come since `is_idle` was last asked.
+    /// Whether events have arrived since the last call to `is_idle`.
     has_news: bool,
 }
 
-/// What a response means for its stream.
+/// The state of a stream after it has processed a response.
 pub(crate) enum Progress {
     Continues,
-    /// A response before this one was lost, or it came without credit.
+    /// An earlier response was lost, or the member exceeded its credit.
     Broken(&'static str),
     Ended(Error),
 }
@@ -101,26 +101,27 @@ impl Stream {
         }
     }
 
-    /// Begins a stream on a new connection; returns what to send.
+    /// Starts a stream on a new connection and returns the create request to send.
     pub fn open(&mut self, stream_id: u64) -> WatchCreateRequest {
         self.stream_id = stream_id;
         self.expected_sequence = 1;
         self.credit = CREDIT;
         self.consumed = Credit::default();
         let asked = self.request.start_revision;
-        // Before it was created once, "from now on" still means the moment of creation.
+        // Until the watch is first created, use the requested start revision, where 0 means the time of creation.
         let start_revision = if self.is_created { self.next_revision } else { asked };
         WatchCreateRequest { stream_id, start_revision, ..self.request.clone() }
     }
 
-    /// The stream's connection is gone. What was not complete will come again.
+    /// Marks the stream as disconnected and discards any incomplete response, which will be resent when the watch
+    /// resumes.
     pub fn suspend(&mut self) {
         self.stream_id = 0;
         self.fragments.clear();
         self.fragments_credit = Credit::default();
     }
 
-    /// Whether it needs a stream, and so little is unread that a new initial credit is due.
+    /// Returns whether the watch needs a stream and has few enough unread responses to open one with full credit.
     pub fn can_open(&self) -> bool {
         self.stream_id == 0 && self.unread <= CREDIT.messages / 2
     }
@@ -129,13 +130,14 @@ impl Stream {
         self.stream_id != 0 && self.is_created
     }
 
-    /// Whether it has brought no event since the last question, and has credit for progress.
+    /// Returns whether the stream has received no events since the previous call and has credit for a progress
+    /// notification.
     pub fn is_idle(&mut self) -> bool {
         let has_credit = self.credit.messages > 0 && self.credit.bytes > 0;
         !std::mem::take(&mut self.has_news) && self.is_open() && has_credit
     }
 
-    /// Until when the server must have it, as long as somebody waits for that.
+    /// Returns the deadline for creating the watch, or `None` if the caller is no longer waiting for creation.
     pub fn created_by(&self) -> Option<Instant> {
         self.creation.as_ref().map(|(_, deadline)| *deadline)
     }
@@ -149,7 +151,8 @@ impl Stream {
         if response.canceled {
             return Progress::Ended(Error::of_cancel(&response));
         }
-        // One response may overdraw, with its fragments; this is more than any member's count can be off.
+        // A single response, including its fragments, may exceed the credit. The margin allowed here also covers any
+        // difference in how a member counts credit.
         let is_overdrawn =
             self.credit.messages < -CREDIT.messages || self.credit.bytes < -CREDIT.bytes;
         if is_overdrawn && self.fragments_credit.messages == 0 {
@@ -175,9 +178,10 @@ impl Stream {
         Progress::Continues
     }
 
-    /// Hands a complete response to the reader, unless it is progress that only the client has asked for.
+    /// Passes a complete response to the reader, unless it is a progress notification that the application did not
+    /// request.
     fn deliver(&mut self, response: WatchResponse) {
-        // The header says up to where the watcher has everything.
+        // The watcher has now received all events up to the header's revision.
         self.next_revision = self.next_revision.max(response.header.revision.saturating_add(1));
         let (stream_id, credit) = (self.stream_id, std::mem::take(&mut self.fragments_credit));
         if !response.events.is_empty() {
@@ -202,7 +206,7 @@ impl Stream {
         }
     }
 
-    /// Takes back what the reader has read: so many responses of a stream.
+    /// Records that the reader has consumed the given number of responses from a stream, and reclaims their credit.
     pub fn consume(&mut self, stream_id: u64, responses: i64, credit: Credit) {
         self.unread -= responses;
         if stream_id == self.stream_id {
@@ -210,7 +214,7 @@ impl Stream {
         }
     }
 
-    /// Returns the credit to grant now, if it is worth a frame.
+    /// Returns the credit to grant, if enough has accumulated to justify sending a frame.
     pub fn grant(&mut self) -> Option<WatchCredit> {
         if self.stream_id == 0 || !self.consumed.is_due() {
             return None;
@@ -220,7 +224,7 @@ impl Stream {
         Some(WatchCredit { stream_id: self.stream_id, messages, bytes })
     }
 
-    /// Ends it, behind what was delivered.
+    /// Terminates the watch. The reader receives the error after any responses that are already queued.
     pub fn fail(self, error: Error) {
         match self.creation {
             Some((creation, _)) => drop(creation.send(Err(error))),

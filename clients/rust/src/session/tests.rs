@@ -1,4 +1,5 @@
-//! The session as a core: frames and time in, frames and answers out. `protocol/conformance` tests the rest.
+//! Tests the session state machine in isolation, by feeding it frames and timestamps and checking its output.
+//! `protocol/conformance` covers the rest.
 
 use super::stream::CREDIT;
 use super::*;
@@ -8,11 +9,11 @@ use tokio::sync::{mpsc, oneshot};
 
 type Answer = oneshot::Receiver<crate::Result<Message>>;
 
-/// A session, the time, and a member that says what the test says.
+/// A test fixture with a session, a simulated clock and a scripted member.
 struct Scene {
     session: Session,
     now: Instant,
-    /// Of the next WELCOME.
+    /// The fence secret to send in the next WELCOME.
     secret: Vec<u8>,
 }
 
@@ -22,7 +23,7 @@ impl Scene {
         Self { session: Session::new(options, now), now, secret: Vec::new() }
     }
 
-    /// A session that is open.
+    /// Creates a fixture with an open session.
     fn open(options: Options) -> (Self, Answer) {
         let mut scene = Self::new(options);
         let answer = scene.call(RangeRequest::new("first"), true);
@@ -45,7 +46,7 @@ impl Scene {
         }
     }
 
-    /// The frames that the client has sent since the last time: kind, id, and message.
+    /// Returns the kind, id and message of each frame that the client has sent since the previous call.
     fn sent(&mut self) -> Vec<(u8, u64, Option<Message>)> {
         let frames = self.session.outbox.drain(..);
         let read = |bytes: Vec<u8>| {
@@ -127,7 +128,7 @@ fn a_change_without_an_answer_has_an_unknown_outcome_and_the_member_is_left() {
     let sent = scene.sent();
     scene.say(kind::RES, sent[0].1, RangeResponse::default());
     let first = scene.session.connection;
-    // The member lives: it answers every PING.
+    // The member is alive and responds to every PING.
     for _ in 0..5 {
         scene.pass(1000);
         scene.session.receive(&pack(kind::PONG, 0, &[]), scene.now);
@@ -153,12 +154,13 @@ fn a_call_that_nobody_waits_for_is_canceled() {
     drop(first);
     scene.session.reap(scene.now);
     assert_eq!(scene.sent(), [(kind::CANCEL, id, None)]);
-    // Its answer may be on its way.
+    // The response to the canceled call may already be in transit.
     scene.say(kind::RES, id, RangeResponse::default());
     assert!(scene.session.connection.is_some());
 }
 
-/// A session with a secret, whose put was dropped by its caller; returns the id of its fence.
+/// Sets up a session that has a fence secret and a put that its caller has dropped. Also returns the id of the
+/// resulting fence request.
 fn fencing() -> (Scene, u64) {
     let mut scene =
         Scene { secret: b"secret".to_vec(), ..Scene::new(Options::new(["a"]).unwrap()) };
@@ -306,7 +308,7 @@ fn a_member_that_sends_without_credit_is_left_before_memory_is_full() {
     panic!("it goes on for ever");
 }
 
-/// Whatever a member sends, the session goes on, and its timers do not stand still.
+/// No matter what a member sends, the session must keep running and its timers must keep advancing.
 #[test]
 fn frames_of_any_kind_and_order_neither_panic_nor_hang() {
     let messages: [Message; 9] = [

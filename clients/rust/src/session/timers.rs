@@ -1,4 +1,4 @@
-//! The timers of a session: deadlines, retries, liveness, and progress of idle watches.
+//! Session timers for deadlines, retries, liveness checks and progress requests on idle watches.
 
 use super::{Session, State};
 use crate::error::Error;
@@ -7,14 +7,14 @@ use std::time::Duration;
 use tokio::time::Instant;
 
 impl Session {
-    /// When `handle_timer` must be called at the latest.
+    /// Returns the time by which `handle_timer` must next be called.
     pub fn wake_at(&self) -> Option<Instant> {
         let retry_at = self.retries.first_key_value().map(|((at, _), _)| *at);
         [self.timer_at, self.deadline_at, self.progress_at, retry_at].into_iter().flatten().min()
     }
 
-    /// Notes a turn. After a long time without one, the member may have given the session up, and
-    /// nobody should learn that from the answer to a change, whose outcome would then be unknown.
+    /// Records an event loop iteration. If the loop was paused long enough for the member to expire the session,
+    /// closes the connection, because a write sent on an expired session would have an unknown outcome.
     pub fn wake(&mut self, now: Instant) {
         let has_overslept = self.has_overslept(now);
         self.last_turn = now;
@@ -33,7 +33,7 @@ impl Session {
         self.state == State::Ready && slept + self.ping_interval() / 2 >= self.dead_after()
     }
 
-    /// Does what is due: deadlines, retries, pings, fail-over.
+    /// Handles any deadlines, retries, pings and failovers that are due.
     pub fn handle_timer(&mut self, now: Instant) {
         if self.deadline_at.is_some_and(|at| at <= now) {
             self.expire(now);
@@ -88,7 +88,7 @@ impl Session {
     }
 }
 
-/// A number of WELCOME, within reason.
+/// Converts a millisecond value from WELCOME to a duration, clamping it to a reasonable range.
 fn milliseconds(number: i64, default: u64) -> Duration {
     Duration::from_millis(match u64::try_from(number) {
         Ok(1..) => number.unsigned_abs().clamp(50, 3_600_000),

@@ -1,4 +1,4 @@
-//! Watches of a session: each has a stream of its own, so that a reader who stops holds up that one only.
+//! Manages a session's watches. Each watch has its own stream, so a stalled reader does not block other watches.
 
 use super::stream::{Credit, Progress};
 use super::{Session, State, Stream, earliest};
@@ -10,12 +10,12 @@ use crate::request::encode;
 use std::time::Duration;
 use tokio::time::Instant;
 
-/// The feature of members that do not ignore `need_leader`.
+/// The feature that a member advertises if it supports `need_leader`.
 const NEED_LEADER: &str = "need-leader";
 const PROGRESS_INTERVAL: Duration = Duration::from_secs(5);
 
 impl Session {
-    /// Begins a watch; it goes on across connections until `close_watch` or an error.
+    /// Starts a watch. The watch resumes after each reconnect until it fails or `close_watch` is called.
     pub fn watch(&mut self, watch: u64, stream: Stream, now: Instant) {
         if let Some(deadline) = stream.created_by() {
             self.deadline_at = earliest(self.deadline_at, deadline);
@@ -35,7 +35,7 @@ impl Session {
         }
     }
 
-    /// Opens a stream for a watch that needs one, if that is possible now.
+    /// Opens a stream for a watch that does not have one, if both the session and the watch are ready.
     fn open_stream(&mut self, watch: u64) {
         let Some(stream) = self.watches.get_mut(&watch) else {
             return;
@@ -57,7 +57,7 @@ impl Session {
         }
     }
 
-    /// Notes what the reader of a watch has read, and grants credit for it.
+    /// Records the responses that a watch's reader has consumed, and grants credit for them.
     pub fn consume(&mut self, watch: u64, stream_id: u64, responses: i64, credit: Credit) {
         if let Some(stream) = self.watches.get_mut(&watch) {
             stream.consume(stream_id, responses, credit);
@@ -72,7 +72,8 @@ impl Session {
         }
     }
 
-    /// Asks how far a watch has come, at once or as soon as it is open.
+    /// Requests a progress notification for a watch. If its stream is not open yet, the request is sent once it
+    /// opens.
     pub fn request_progress(&mut self, watch: u64) {
         let Some(stream) = self.watches.get_mut(&watch) else {
             return;
@@ -84,7 +85,8 @@ impl Session {
         }
     }
 
-    /// Asks how far idle watches have come. Otherwise a compaction would end them at the next reconnect.
+    /// Requests progress notifications for idle watches. Without these, a compaction would cause an idle watch to
+    /// fail on the next reconnect.
     pub(super) fn refresh_idle_watches(&mut self, now: Instant) {
         self.progress_at = (!self.watches.is_empty()).then(|| now + PROGRESS_INTERVAL);
         for stream in self.watches.values_mut() {
@@ -136,7 +138,7 @@ impl Session {
         Ok(())
     }
 
-    /// The member has ended a stream. If a new log-in fixes that, the watch goes on.
+    /// Handles a stream that the member has terminated. The watch resumes if logging in again can resolve the error.
     pub(super) fn stream_refused(&mut self, watch: u64, id: u64, error: Error, now: Instant) {
         let Some(mut stream) = self.watches.remove(&watch) else {
             return;
@@ -155,7 +157,7 @@ impl Session {
         self.open_stream(watch);
     }
 
-    /// Gives up watches that the server did not create in time.
+    /// Fails any watches that the server did not create before their deadline.
     pub(super) fn expire_watches(&mut self, obstacle: Option<Error>, now: Instant) {
         let watches = self.watches.iter();
         let late = watches.filter(|(_, stream)| stream.created_by().is_some_and(|at| at <= now));

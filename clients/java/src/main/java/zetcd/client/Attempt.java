@@ -15,16 +15,20 @@ import zetcd.messages.WatchCreateRequest;
 import zetcd.messages.WatchFilter;
 
 /**
- * One attempt to own a name, from the creation of its key to the clean-up. It belongs to the client's thread.
+ * A single attempt to acquire a lock or win an election, from creating the key to cleaning it up. Confined to the
+ * client's thread.
  *
- * <p>It waits for the key before its own only, so that a release wakes one contender and not all.
+ * <p>Each attempt waits only for the key immediately ahead of its own, so a release wakes just one contender.
  */
 final class Attempt {
-    /** Completes on the client's thread with the fencing token; with 0 if it only tries and the name is taken. */
+    /**
+     * Completes on the client's thread with the fencing token, or with 0 if a non-blocking attempt finds that the lock
+     * is taken.
+     */
     final CompletableFuture<Long> result = new CompletableFuture<>();
-    /** It owns the name, and its release has not begun. */
+    /** Whether this attempt has acquired ownership and has not started to release it. */
     volatile boolean isHeld;
-    /** That created the key; 0 = it is not known. */
+    /** The key's create revision, or 0 if unknown. */
     volatile long revision;
 
     private final Contest contest;
@@ -32,12 +36,12 @@ final class Attempt {
     private final Bytes value;
     private final boolean waits;
     private Claim claim;
-    /** What it waits for. */
+    /** The operation that this attempt is currently waiting for. */
     private Future<?> step = CompletableFuture.completedFuture(null);
     private Watch watch;
-    /** Of the key; null = the attempt has not begun. */
+    /** The request that creates the key, or null if the attempt has not started. */
     private Repetition creation;
-    /** Not null once it has given the key up. */
+    /** Completes when the key has been cleaned up. Null until the attempt gives up the key. */
     private CompletableFuture<Void> cleanUp;
 
     Attempt(Contest contest, Bytes value, boolean waits) {
@@ -47,7 +51,10 @@ final class Attempt {
         this.waits = waits;
     }
 
-    /** Waits for the other attempts of the lease. One that only tries does so as long as a call may take. */
+    /**
+     * Queues this attempt behind the other attempts on the same lease. A non-blocking attempt waits no longer than the
+     * call timeout.
+     */
     void start() {
         if (contest.lease.isLost()) {
             result.completeExceptionally(Lease.expired());
@@ -64,7 +71,9 @@ final class Attempt {
         claim.add(this);
     }
 
-    /** Says whether it need not wait for the attempt that has the key, and ends it then. */
+    /**
+     * If this attempt does not need to wait for the one that is currently using the key, completes it and returns true.
+     */
     boolean endsBehind(Attempt current) {
         boolean isOwner = current.contest == contest && current.isHeld;
         if (!isOwner && waits) {
@@ -73,7 +82,7 @@ final class Attempt {
         step.cancel(false);
         cleanUp = CompletableFuture.completedFuture(null);
         if (isOwner && contest.isElection) {
-            // One Election is one candidate. It may campaign again, to say something else.
+            // An Election instance represents a single candidate, so campaigning again just updates its value.
             current.say(value).whenComplete((done, error) -> settle(current.revision, error));
         } else {
             result.complete(isOwner ? current.revision : 0L);
@@ -81,7 +90,7 @@ final class Attempt {
         return true;
     }
 
-    /** Creates the key, or finds the one that a late request has created. */
+    /** Creates the key, or reads it if a delayed request has already created it. */
     void begin() {
         step.cancel(false);
         TxnRequest create = new TxnRequest(
@@ -117,7 +126,7 @@ final class Attempt {
         throw new UnknownOutcomeException("the member answers a transaction with something else");
     }
 
-    /** Waits for the youngest of the older keys, until there is none. */
+    /** Waits for the immediately preceding key to be deleted, and repeats until no older keys remain. */
     private void waitForTurn() {
         RangeRequest before =
                 Contest.oldest(contest.name).withSortOrder(SortOrder.DESCEND).withMaxCreateRevision(revision - 1);
@@ -183,7 +192,7 @@ final class Attempt {
         }
     }
 
-    /** Continues after a future, unless the attempt has ended meanwhile. */
+    /** Runs the next step when the future completes, unless the attempt has ended by then. */
     private <T> void then(CompletableFuture<T> future, Consumer<T> next) {
         step = future;
         future.whenComplete((found, error) -> client.loop.run(() -> {
@@ -202,7 +211,7 @@ final class Attempt {
         }));
     }
 
-    /** Ends an attempt that does not own the name yet. */
+    /** Fails the attempt if it has not acquired ownership yet. */
     void fail(Throwable error) {
         if (!result.isDone()) {
             leave();
@@ -210,7 +219,7 @@ final class Attempt {
         }
     }
 
-    /** Gives the key up, and waits for its deletion as long as a call may take. */
+    /** Releases the key, and waits up to the call timeout for it to be deleted. */
     CompletableFuture<Void> release() {
         CompletableFuture<Void> released = new CompletableFuture<>();
         Future<?> timer = client.loop.after(client.timeoutNanos(), () -> released.completeExceptionally(
@@ -226,7 +235,7 @@ final class Attempt {
         return released;
     }
 
-    /** Stops waiting or holding; returns the end of the clean-up. */
+    /** Leaves the queue or gives up ownership. Returns a future that completes when the cleanup has finished. */
     CompletableFuture<Void> leave() {
         isHeld = false;
         if (cleanUp != null) {

@@ -14,20 +14,20 @@ import zetcd.messages.Request;
 import zetcd.messages.Response;
 import zetcd.messages.TxnRequest;
 
-/** One request until it has its answer or its error. Only the thread of the client changes it. */
+/** Tracks a request until it completes with a response or an error. Modified only on the client's thread. */
 final class Call<R extends Response> {
     final byte[] body;
     final long deadline;
-    /** Whether doing it twice is doing it once. */
+    /** Whether the request is idempotent. */
     final boolean isRepeatable;
-    /** False if who asked wants to hear that this member does not do it. */
+    /** False if a rejection by the member should be reported to the caller without a retry. */
     final boolean isRetried;
     final boolean waitsForFence;
-    /** The request if it is a log-in, and null otherwise. */
+    /** The login request, or null if this call is not a login. */
     final AuthenticateRequest login;
 
     long id;
-    /** Whether the current session may have carried it to the member. */
+    /** Whether the request may have reached the member in the current session. */
     boolean isSent;
     long sentAt;
     int attempts;
@@ -35,7 +35,7 @@ final class Call<R extends Response> {
     boolean isDone;
 
     private final Class<R> type;
-    /** Takes the answer or the error, and the other one as null. */
+    /** Called with either the response or the error. The other argument is null. */
     private final BiConsumer<R, Throwable> onEnd;
     private final List<KeyValue> parts = new ArrayList<>();
     private long partBytes;
@@ -62,7 +62,7 @@ final class Call<R extends Response> {
         partBytes = 0;
     }
 
-    /** Takes a part of a large answer; returns how many bytes there are now. */
+    /** Adds one part of a large response, and returns the total number of bytes received so far. */
     long add(RangeResponse part, int size) {
         parts.addAll(part.kvs());
         partBytes += size;
@@ -70,9 +70,9 @@ final class Call<R extends Response> {
     }
 
     /**
-     * Ends with an answer.
+     * Completes the call with a response.
      *
-     * @throws MalformedException it answers something else
+     * @throws MalformedException if the response type does not match the request
      */
     void succeed(Response response) {
         Response whole = response;

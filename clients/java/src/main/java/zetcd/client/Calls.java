@@ -16,14 +16,14 @@ import zetcd.messages.RangeResponse;
 import zetcd.messages.Response;
 
 /**
- * The requests of a session: waiting, in flight, or in a pause before the next attempt.
+ * Tracks a session's requests while they are queued, in flight, or waiting to be retried.
  *
- * <p>A request that changes something is sent once, unless the member said that nothing was done.
+ * <p>A write is sent only once, unless the member reports that it was not executed.
  */
 final class Calls {
     private static final Pause RETRY_PAUSE = new Pause(10, 500);
     private static final long DEADLINE_MILLIS_MAX = 0xffffffffL;
-    /** Refusals in a row after which another member is tried. */
+    /** The number of consecutive rejections after which the client tries another member. */
     private static final int UNAVAILABLE_MAX = 3;
 
     private record Retrial(long at, Call<?> call) {}
@@ -31,16 +31,19 @@ final class Calls {
     private final Session session;
     private final Map<Long, Call<?>> inflight = new HashMap<>();
     private final Deque<Call<?>> waiting = new ArrayDeque<>();
-    /** Calls that wait for the pending fence. */
+    /** Calls that are waiting for the pending fence to complete. */
     private final Deque<Call<?>> held = new ArrayDeque<>();
     private final PriorityQueue<Retrial> retrials = new PriorityQueue<>(Comparator.comparingLong(Retrial::at));
     private int inflightMax = 1;
     private long bytesMax;
     private int unavailableCount;
     private long lastAnswer;
-    /** The refusal of a learner, which gets no further request and is left once it has answered every write. */
+    /**
+     * The error returned by the member if it is a learner. The client sends no more requests to a learner, and
+     * disconnects once all in-flight writes have received a response.
+     */
     private ZetcdException learnerRefusal;
-    /** No call has an earlier deadline. */
+    /** A lower bound on the deadlines of all calls. */
     private long deadline = Session.NEVER;
 
     Calls(Session session) {
@@ -87,7 +90,7 @@ final class Calls {
         }
     }
 
-    /** Sends the calls that have waited for a fence. */
+    /** Sends the calls that were waiting for a fence. */
     void resume(long now) {
         while (!held.isEmpty()) {
             waiting.addFirst(held.removeLast());
@@ -133,7 +136,7 @@ final class Calls {
 
     // --- what the member says -----------------------------------------------------------------
 
-    /** Returns false if no call waits for this answer. */
+    /** Handles a response. Returns false if no call is waiting for it. */
     boolean answered(Frame frame, long now) {
         Call<?> call = inflight.get(frame.requestId());
         if (call == null) {
@@ -165,7 +168,7 @@ final class Calls {
         }
     }
 
-    /** Returns false if no call has this id. */
+    /** Handles an error response. Returns false if no in-flight call has this id. */
     boolean refused(long id, ZetcdException error, long now) {
         Call<?> call = inflight.remove(id);
         if (call == null) {
@@ -199,7 +202,7 @@ final class Calls {
         return true;
     }
 
-    /** Continues at the next member, where a refused watch or log-in begins again with the session. */
+    /** Switches from a learner to the next member. A rejected watch or login is retried when the new session starts. */
     void leaveLearner(long id, ZetcdException error, long now) {
         Call<?> call = inflight.remove(id);
         if (call != null) {
@@ -225,7 +228,10 @@ final class Calls {
 
     // --- ends ---------------------------------------------------------------------------------
 
-    /** Lets the requests that the member has not read wait for the next session; 0 = it has not said which. */
+    /**
+     * Requeues the requests that the member did not read, so that they are sent in the next session. An id of 0 means
+     * that the member did not report which requests were unread.
+     */
     void takeBack(long firstUnreadId, ZetcdException error) {
         for (Call<?> call : newestFirst()) {
             if (firstUnreadId > 0 && call.id >= firstUnreadId) {
@@ -243,7 +249,7 @@ final class Calls {
         return unanswered;
     }
 
-    /** Notes that the session has ended: what may be repeated waits for the next one. */
+    /** Handles the loss of the session. Idempotent requests are requeued for the next session. */
     void lost(ZetcdException error) {
         learnerRefusal = null;
         List<Call<?>> unanswered = newestFirst();
@@ -260,12 +266,12 @@ final class Calls {
         }
     }
 
-    /** Says whether the outcome of something would be unknown if the session ended now. */
+    /** Returns whether a write is in flight. If so, closing the session would leave its outcome unknown. */
     boolean hasMutationInFlight() {
         return inflight.values().stream().anyMatch(each -> !each.isRepeatable);
     }
 
-    /** Fails everything that was not sent. */
+    /** Fails all calls that are waiting to be sent. */
     void failWaiting(ZetcdException error) {
         retrials.forEach(each -> waiting.add(each.call));
         retrials.clear();
@@ -284,7 +290,7 @@ final class Calls {
         }
     }
 
-    /** Ends every call whose deadline has passed. */
+    /** Fails every call whose deadline has passed. */
     private void expire(long now) {
         deadline = Session.NEVER;
         ZetcdException unanswered = null;

@@ -11,24 +11,25 @@ import zetcd.messages.TxnRequest;
 import zetcd.messages.TxnResponse;
 
 /**
- * Lets one attempt at a time use the key of a lock, and deletes the key afterwards (protocol, 15.5).
- * It belongs to the client's thread.
+ * Ensures that only one attempt at a time uses a lock key, and deletes the key afterward (protocol section 15.5).
+ * Confined to the client's thread.
  *
- * <p>Any request without an answer may be executed later. So the key is only deleted on the condition of its
- * create revision, and the next attempt begins when such a deletion has been answered.
+ * <p>A request that received no response may still be executed later. For this reason, deleting the key is always
+ * conditional on its create revision, and the next attempt does not start until the delete request has received a
+ * response.
  */
 final class Claim {
     private static final long RETRY_NANOS = TimeUnit.MILLISECONDS.toNanos(500);
-    /** How often the key is checked if a late request may still create it. */
+    /** How often to check for the key while a delayed request could still create it. */
     private static final long CHECK_NANOS = TimeUnit.SECONDS.toNanos(2);
 
     private final ZetcdClient client;
     private final Lease lease;
     private final Bytes key;
     private final Deque<Attempt> waiting = new ArrayDeque<>();
-    /** Uses the key now, or null. */
+    /** The attempt that is currently using the key, or null. */
     private Attempt current;
-    /** Of the clean-up that runs, or null. */
+    /** The future for the cleanup in progress, or null if there is none. */
     private CompletableFuture<Void> cleanUp;
     private boolean isChecked;
 
@@ -43,7 +44,10 @@ final class Claim {
         advance();
     }
 
-    /** Begins the next attempt if the key is free, and answers those that need not wait for the current one. */
+    /**
+     * Starts the next attempt if the key is free, and completes any attempts that do not need to wait for the current
+     * one.
+     */
     void advance() {
         if (current == null && cleanUp == null && !waiting.isEmpty()) {
             current = waiting.remove();
@@ -56,14 +60,14 @@ final class Claim {
         }
     }
 
-    /** Ends an attempt that has certainly written nothing. */
+    /** Removes an attempt that is known not to have written anything. */
     void remove(Attempt attempt) {
         waiting.remove(attempt);
         current = current == attempt ? null : current;
         advance();
     }
 
-    /** Fails every attempt that waits, here or in the cluster. */
+    /** Fails all waiting attempts, whether they are queued locally or in the cluster. */
     void fail(ZetcdException error) {
         List<Attempt> failed = List.copyOf(waiting);
         waiting.clear();
@@ -74,10 +78,10 @@ final class Claim {
     }
 
     /**
-     * Ends the current attempt, and deletes its key.
+     * Ends the current attempt and deletes its key.
      *
-     * @param revision that created the key; 0 = it is not known
-     * @param mayComeLate a request that creates the key has had no answer
+     * @param revision the key's create revision, or 0 if unknown
+     * @param mayComeLate whether a request to create the key received no response
      */
     CompletableFuture<Void> cleanUp(long revision, boolean mayComeLate) {
         CompletableFuture<Void> done = new CompletableFuture<>();
@@ -85,7 +89,7 @@ final class Claim {
         cleanUp = done;
         done.whenComplete((nothing, error) -> {
             cleanUp = null;
-            // The clean-up has waited for the fence, so it is known by now whether there was one.
+            // The cleanup waited for any pending fence, so we now know whether the write was fenced.
             if (error == null && mayComeLate && !isChecked && client.loop.hasUnfencedWrite()) {
                 isChecked = true;
                 client.loop.after(CHECK_NANOS, this::checkForLateKey);
@@ -106,7 +110,10 @@ final class Claim {
         client.loop.after(CHECK_NANOS, this::checkForLateKey);
     }
 
-    /** Keeps a revision that it finds: once a deletion was sent, only its answer ends the clean-up. */
+    /**
+     * Deletes the key, first looking up its create revision if necessary. Retries reuse that revision, because once a
+     * delete request has been sent, the cleanup must wait for a response to it.
+     */
     private void delete(long revision) {
         if (lease.isGone()) {
             cleanUp.complete(null);

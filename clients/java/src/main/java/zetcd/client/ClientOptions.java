@@ -9,20 +9,20 @@ import java.util.regex.Matcher;
 import java.util.regex.Pattern;
 
 /**
- * What a client is told once.
+ * The immutable configuration of a client.
  *
- * @param endpoints {@code tcp://host:port} of members, tried in turn
- * @param timeout how long a call may take, all attempts together
- * @param connectTimeout how long a member may take to answer before the next one is tried
- * @param user who logs in; empty = nobody
- * @param password of the user
- * @param curve keys for encrypted connections; null = nothing is encrypted
- * @param clientName what the members' logs say
- * @param callsMax unanswered calls at the same time; further ones fail at once
- * @param answerBytesMax largest answer, in bytes, and largest change of one revision in a watch
- * @param executor runs what hangs on the futures of the client
- * @param keyFiles are read before each connection, and replace {@code curve}; null = there are none
- * @param logger takes the client's events, on the client's thread; null = nothing is logged
+ * @param endpoints the member addresses in the form {@code tcp://host:port}, which are tried in order
+ * @param timeout the time limit for a call, including all retries
+ * @param connectTimeout how long to wait for a member to respond before trying the next one
+ * @param user the user to log in as, or an empty string to skip logging in
+ * @param password the user's password
+ * @param curve the keys for encrypted connections, or null to disable encryption
+ * @param clientName the name that identifies this client in the members' logs
+ * @param callsMax the maximum number of outstanding calls; additional calls fail immediately
+ * @param answerBytesMax the maximum size in bytes of a response, or of the watch events for a single revision
+ * @param executor the executor that runs callbacks attached to the client's futures
+ * @param keyFiles the key files, or null for none; they are read before each connection and override {@code curve}
+ * @param logger the logger for client events, or null to disable logging; it is called on the client's thread
  */
 public record ClientOptions(
         List<String> endpoints,
@@ -42,7 +42,7 @@ public record ClientOptions(
     private static final Pattern ENDPOINT =
             Pattern.compile("(?:tcp://)?(\\[[0-9A-Fa-f:.%]+\\]|[^\\s:/\\[\\]]+)(?::(\\d{1,5}))?/?");
 
-    /** Checks everything. */
+    /** Validates the options. */
     public ClientOptions {
         endpoints = endpoints.stream().map(ClientOptions::endpoint).distinct().toList();
         if (endpoints.isEmpty()) {
@@ -59,14 +59,14 @@ public record ClientOptions(
         }
     }
 
-    /** Takes everything but key files and a logger. */
+    /** Creates options without key files or a logger. */
     public ClientOptions(List<String> endpoints, Duration timeout, Duration connectTimeout, String user,
             String password, CurveKeys curve, String clientName, int callsMax, int answerBytesMax, Executor executor) {
         this(endpoints, timeout, connectTimeout, user, password, curve, clientName, callsMax, answerBytesMax, executor,
                 null, null);
     }
 
-    /** Takes endpoints and leaves the rest at its default: 5 s for a call, 2 s for a connection. */
+    /** Creates default options for the given endpoints, with a call timeout of 5 s and a connect timeout of 2 s. */
     public ClientOptions(String... endpoints) {
         this(List.of(endpoints), Duration.ofSeconds(5), Duration.ofSeconds(2), "", "", null, "zetcd-java", 10_000,
                 256 << 20, Threads.CALLBACKS);
@@ -88,37 +88,38 @@ public record ClientOptions(
         return "tcp://" + match.group(1) + ":" + port;
     }
 
-    /** Returns a copy with another time for calls. */
+    /** Returns a copy with the given call timeout. */
     public ClientOptions withTimeout(Duration timeout) {
         return new ClientOptions(endpoints, timeout, connectTimeout, user, password, curve, clientName, callsMax,
                 answerBytesMax, executor, keyFiles, logger);
     }
 
-    /** Returns a copy with another time for connections. */
+    /** Returns a copy with the given connect timeout. */
     public ClientOptions withConnectTimeout(Duration connectTimeout) {
         return new ClientOptions(endpoints, timeout, connectTimeout, user, password, curve, clientName, callsMax,
                 answerBytesMax, executor, keyFiles, logger);
     }
 
-    /** Returns a copy that logs in. */
+    /** Returns a copy with the given login credentials. */
     public ClientOptions withUser(String user, String password) {
         return new ClientOptions(endpoints, timeout, connectTimeout, user, password, curve, clientName, callsMax,
                 answerBytesMax, executor, keyFiles, logger);
     }
 
-    /** Returns a copy with encrypted connections. */
+    /** Returns a copy that uses the given keys to encrypt connections. */
     public ClientOptions withCurve(CurveKeys curve) {
         return new ClientOptions(endpoints, timeout, connectTimeout, user, password, curve, clientName, callsMax,
                 answerBytesMax, executor, null, logger);
     }
 
     /**
-     * Returns a copy that encrypts with the keys in files of {@code zetcd keys}. They are read again for each
-     * connection, so a running program follows a change of keys.
+     * Returns a copy that encrypts connections using key files created by {@code zetcd keys}. The files are reread
+     * for each connection, so a running program picks up new keys.
      *
-     * @param serverKeysFile holds the public keys of the members
-     * @param keyFile holds the secret key of this client; null = a new pair for each connection
-     * @throws IllegalArgumentException a file cannot be read, or holds no such key
+     * @param serverKeysFile the file containing the members' public keys
+     * @param keyFile the file containing this client's secret key, or null to generate a new key pair for each
+     * connection
+     * @throws IllegalArgumentException if a file cannot be read or does not contain the expected key
      */
     public ClientOptions withKeyFiles(Path serverKeysFile, Path keyFile) {
         KeyFiles files = new KeyFiles(serverKeysFile, keyFile);
@@ -126,25 +127,25 @@ public record ClientOptions(
                 answerBytesMax, executor, files, logger);
     }
 
-    /** Returns a copy that logs its connections, fences, lost leases and failed releases. */
+    /** Returns a copy that logs connections, fences, lost leases and failed lock releases to the given logger. */
     public ClientOptions withLogger(System.Logger logger) {
         return new ClientOptions(endpoints, timeout, connectTimeout, user, password, curve, clientName, callsMax,
                 answerBytesMax, executor, keyFiles, logger);
     }
 
-    /** Returns a copy with other limits. */
+    /** Returns a copy with the given limits on outstanding calls and response size. */
     public ClientOptions withLimits(int callsMax, int answerBytesMax) {
         return new ClientOptions(endpoints, timeout, connectTimeout, user, password, curve, clientName, callsMax,
                 answerBytesMax, executor, keyFiles, logger);
     }
 
-    /** Returns a copy that runs what hangs on its futures elsewhere. */
+    /** Returns a copy that uses the given executor to run callbacks attached to the client's futures. */
     public ClientOptions withExecutor(Executor executor) {
         return new ClientOptions(endpoints, timeout, connectTimeout, user, password, curve, clientName, callsMax,
                 answerBytesMax, executor, keyFiles, logger);
     }
 
-    /** Leaves the password out. */
+    /** Returns a string representation that omits the password. */
     @Override
     public String toString() {
         return "ClientOptions[endpoints=" + endpoints + ", timeout=" + timeout + ", user=" + user + "]";

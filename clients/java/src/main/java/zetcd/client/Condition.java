@@ -7,8 +7,8 @@ import zetcd.messages.CompareTarget;
 import zetcd.messages.Operand;
 
 /**
- * The left side of a condition of a {@link Transaction}: {@code Condition.value("a").is("1")}.
- * A key that does not exist has version 0, create revision 0 and mod revision 0.
+ * The left-hand side of a {@link Transaction} condition, as in {@code Condition.value("a").is("1")}. If a key does
+ * not exist, its version, create revision and mod revision are all 0.
  */
 public final class Condition {
     private final Bytes key;
@@ -19,62 +19,62 @@ public final class Condition {
         this.target = target;
     }
 
-    /** The value of a key. */
+    /** Selects the key's value. */
     public static Condition value(Bytes key) {
         return new Condition(key, CompareTarget.VALUE);
     }
 
-    /** The value of a key. */
+    /** Selects the key's value. */
     public static Condition value(String key) {
         return value(Bytes.of(key));
     }
 
-    /** How often a key was written since it was created. */
+    /** Selects the number of times the key has been written since it was created. */
     public static Condition version(Bytes key) {
         return new Condition(key, CompareTarget.VERSION);
     }
 
-    /** How often a key was written since it was created. */
+    /** Selects the number of times the key has been written since it was created. */
     public static Condition version(String key) {
         return version(Bytes.of(key));
     }
 
-    /** The revision that created a key. */
+    /** Selects the revision at which the key was created. */
     public static Condition createRevision(Bytes key) {
         return new Condition(key, CompareTarget.CREATE);
     }
 
-    /** The revision that changed a key last. */
+    /** Selects the revision at which the key was last modified. */
     public static Condition modRevision(Bytes key) {
         return new Condition(key, CompareTarget.MOD);
     }
 
-    /** The revision that changed a key last. */
+    /** Selects the revision at which the key was last modified. */
     public static Condition modRevision(String key) {
         return modRevision(Bytes.of(key));
     }
 
-    /** The lease of a key. */
+    /** Selects the id of the lease that the key is attached to. */
     public static Condition lease(Bytes key) {
         return new Condition(key, CompareTarget.LEASE);
     }
 
-    /** It is this number. */
+    /** Returns a condition that is true if the selected field equals the given number. */
     public Compare is(long number) {
         return compare(CompareResult.EQUAL, new Operand.Number(number));
     }
 
-    /** It is this value. */
+    /** Returns a condition that is true if the selected field equals the given value. */
     public Compare is(Bytes value) {
         return compare(CompareResult.EQUAL, new Operand.Value(value));
     }
 
-    /** It is this value. */
+    /** Returns a condition that is true if the selected field equals the given value. */
     public Compare is(String value) {
         return is(Bytes.of(value));
     }
 
-    /** It has another relation to a number or a value. */
+    /** Returns a condition that compares the selected field with a number or value using the given operator. */
     public Compare compare(CompareResult relation, Operand operand) {
         return new Compare(relation, target, key).withOperand(operand);
     }

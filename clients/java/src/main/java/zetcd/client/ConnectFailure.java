@@ -1,9 +1,9 @@
 package zetcd.client;
 
-/** A mistake in the options that keeps a client from connecting. */
+/** A configuration error that prevents the client from connecting. */
 public enum ConnectFailure {
-    /** The port does not speak the native protocol. */
+    /** The server on this port does not speak the native protocol. */
     WRONG_PORT,
-    /** Only one side encrypts, or one side does not know the key of the other. */
+    /** Encryption is enabled on only one side, or one side does not recognize the other's key. */
     KEYS_REFUSED
 }

@@ -15,11 +15,11 @@ import zetcd.messages.TxnRequest;
 import zetcd.messages.TxnResponse;
 
 /**
- * What lock and election have in common; it is as in etcd. Each contender for a name writes the key
- * {@code name/<lease in hexadecimal>} with its lease, and the oldest key owns the name.
+ * The logic shared by locks and elections, which work the same way as in etcd. Each contender creates the key {@code
+ * name/<lease in hexadecimal>} and attaches it to its lease. The contender with the oldest key is the owner.
  */
 final class Contest {
-    /** No key has this revision. */
+    /** A revision that never matches any key. */
     private static final long NO_REVISION = -1;
 
     final ZetcdClient client;
@@ -27,7 +27,7 @@ final class Contest {
     final Bytes name;
     final Bytes key;
     final boolean isElection;
-    /** The last attempt that has owned the name, or null. It is set before the caller hears of it. */
+    /** The most recent attempt that acquired ownership, or null. Set before the caller is notified. */
     volatile Attempt owner;
 
     Contest(ZetcdClient client, Lease lease, Bytes name, boolean isElection) {
@@ -42,7 +42,7 @@ final class Contest {
         return name.plus(Bytes.of("/"));
     }
 
-    /** Asks for the key that owns a name. */
+    /** Returns a request that reads the current owner's key. */
     static RangeRequest oldest(Bytes name) {
         return Requests.getPrefix(prefix(name))
                 .withLimit(1)
@@ -54,24 +54,27 @@ final class Contest {
         return Requests.put(key, value).withLease(lease.id());
     }
 
-    /** Returns the fencing token; 0 if the name is not owned, or the lease is lost. */
+    /** Returns the fencing token, or 0 if this contender is not the owner or its lease has been lost. */
     long token() {
         Attempt last = owner;
         return last != null && last.isHeld && !lease.isLost() ? last.revision : 0;
     }
 
-    /** Returns the condition that the name is owned with the token of this moment. */
+    /** Returns a condition that is true as long as this contender remains the owner under its current fencing token. */
     Compare isOwner() {
         long token = token();
         return Condition.createRevision(key).is(token == 0 ? NO_REVISION : token);
     }
 
-    /** Waits for the name; returns the fencing token. Cancelling leaves the queue. */
+    /**
+     * Waits to acquire ownership and returns the fencing token. Canceling the future removes this contender from the
+     * queue.
+     */
     CompletableFuture<Long> acquire(Bytes value) {
         return start(new Attempt(this, value, true), token -> token);
     }
 
-    /** Takes the name if nobody else has it, and says whether. */
+    /** Acquires ownership if there is no other owner, and returns whether it succeeded. */
     CompletableFuture<Boolean> tryAcquire() {
         return start(new Attempt(this, Bytes.EMPTY, false), token -> token != 0);
     }
@@ -83,7 +86,10 @@ final class Contest {
         return outcome;
     }
 
-    /** Gives the name up, or waits for the release that has begun; does nothing if it was never owned. */
+    /**
+     * Releases ownership, or waits for a release that is already in progress. Does nothing if ownership was never
+     * acquired.
+     */
     CompletableFuture<Void> release() {
         Attempt last = owner;
         if (last == null) {
@@ -95,7 +101,7 @@ final class Contest {
         return outcome;
     }
 
-    /** Changes the value; fails if the name is not owned. Cancelling fences the write. */
+    /** Updates the key's value, or fails if this contender is not the owner. Canceling the future fences the write. */
     CompletableFuture<Void> proclaim(Bytes value) {
         Compare isOwner = isOwner();
         CompletableFuture<Void> givenUp = new CompletableFuture<>();
@@ -114,12 +120,12 @@ final class Contest {
         }
     }
 
-    /** Changes the value if a condition holds. Only the client's thread may call it. */
+    /** Updates the key's value if the condition is true. Must be called on the client's thread. */
     CompletableFuture<TxnResponse> write(Compare condition, Bytes value) {
         return new Repetition(client, new TxnRequest(List.of(condition), List.of(put(value)), List.of())).result;
     }
 
-    /** Passes what the client's thread has found on to the user's future. */
+    /** Forwards a result from the client's thread to the user's future. */
     private <T> void report(CompletableFuture<T> work, Outcome<T> outcome) {
         work.whenComplete((value, error) -> client.loop.callbacks.execute(
                 () -> outcome.settle(value, error instanceof CompletionException ? error.getCause() : error)));

@@ -3,16 +3,16 @@ package zetcd.client;
 import java.util.List;
 
 /**
- * Keys for encrypted connections, each in Z85 (40 characters).
+ * The keys for encrypted connections. Each key is a 40-character Z85 string.
  *
- * @param memberKeys public keys of members; one after the other is tried
- * @param publicKey of this client; empty = a new pair
- * @param secretKey of this client; empty = a new pair
+ * @param memberKeys the members' public keys, which are tried in order
+ * @param publicKey this client's public key, or an empty string to generate a new key pair
+ * @param secretKey this client's secret key, or an empty string to generate a new key pair
  */
 public record CurveKeys(List<String> memberKeys, String publicKey, String secretKey) {
     private static final int Z85_LENGTH = 40;
 
-    /** Checks the keys. */
+    /** Validates the keys. */
     public CurveKeys {
         memberKeys = List.copyOf(memberKeys);
         if (memberKeys.isEmpty() || memberKeys.stream().anyMatch(each -> each.length() != Z85_LENGTH)) {
@@ -24,12 +24,12 @@ public record CurveKeys(List<String> memberKeys, String publicKey, String secret
         }
     }
 
-    /** Takes the public keys of members. This client gets a new pair. */
+    /** Creates an instance from the members' public keys. A new key pair is generated for the client. */
     public CurveKeys(String... memberKeys) {
         this(List.of(memberKeys), "", "");
     }
 
-    /** Leaves the secret key out. */
+    /** Returns a string representation that omits the secret key. */
     @Override
     public String toString() {
         return "CurveKeys" + memberKeys;

@@ -7,7 +7,10 @@ import zetcd.messages.Compare;
 import zetcd.messages.KeyValue;
 import zetcd.messages.RangeResponse;
 
-/** One leader among those who campaign for a name. Make it with {@link Lease#election}. */
+/**
+ * Elects one leader among the candidates that campaign under the same name. Use {@link Lease#election} to create an
+ * instance.
+ */
 public final class Election {
     private final Contest contest;
 
@@ -15,48 +18,51 @@ public final class Election {
         this.contest = contest;
     }
 
-    /** Waits until this candidate leads; others can read the value. The result is the fencing token. */
+    /**
+     * Waits until this candidate is elected, and completes with the fencing token. Other clients can read the given
+     * value.
+     */
     public CompletableFuture<Long> campaign(String value) {
         return contest.acquire(Bytes.of(value));
     }
 
-    /** Grows with every leader; 0 while this candidate does not lead. */
+    /** Returns the fencing token, which increases with each new leader, or 0 if this candidate is not the leader. */
     public long fencingToken() {
         return contest.token();
     }
 
-    /** The key that stands for this candidate. */
+    /** Returns the key that represents this candidate. */
     public Bytes key() {
         return contest.key;
     }
 
-    /** The condition of a transaction that shall only succeed while this candidate leads. */
+    /** Returns a transaction condition that is true only while this candidate is the leader. */
     public Compare isOwner() {
         return contest.isOwner();
     }
 
-    /** Says whether this candidate leads, as far as this process knows. */
+    /** Returns whether this candidate is the leader, as far as this process knows. */
     public boolean isHeld() {
         return contest.token() != 0;
     }
 
-    /** Changes what the leader says. Fails if this candidate does not lead. */
+    /** Updates the leader's value. Fails if this candidate is not the leader. */
     public CompletableFuture<Void> proclaim(String value) {
         return contest.proclaim(Bytes.of(value));
     }
 
-    /** Lets another one lead, as {@link Lock#release} does. */
+    /** Gives up leadership so that another candidate can be elected. Behaves like {@link Lock#release}. */
     public CompletableFuture<Void> resign() {
         return contest.release();
     }
 
-    /** Returns the key of the leader and what it says, if there is one. */
+    /** Returns the current leader's key and value, if there is a leader. */
     public CompletableFuture<Optional<KeyValue>> leader() {
         return contest.client.call(Contest.oldest(contest.name), RangeResponse.class)
                 .thenApply(found -> found.kvs().stream().findFirst());
     }
 
-    /** Observes the leaders of this election. */
+    /** Observes leadership changes in this election. */
     public Leaders observe() {
         return new Leaders(contest.client, contest.name);
     }

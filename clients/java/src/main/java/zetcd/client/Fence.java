@@ -14,19 +14,19 @@ import zetcd.messages.StatusRequest;
 import zetcd.messages.Welcome;
 
 /**
- * Fences the writes whose outcome is unknown, so that none of them happens later (protocol, 15.6).
+ * Fences writes whose outcome is unknown, so that they cannot be applied later (protocol section 15.6).
  *
- * <p>While a fence is pending, writes and linearizable reads wait. So all writes that it has to cover were sent
- * in one session.
+ * <p>Writes and linearizable reads are blocked while a fence is pending. As a result, all the writes that a fence
+ * must cover belong to the same session.
  */
 final class Fence {
-    /** The feature of HELLO and WELCOME. */
+    /** The feature name used to advertise fencing in HELLO and WELCOME. */
     static final String FEATURE = "fence";
 
-    /** With less time, no answer might ever come in time. */
+    /** The minimum timeout for a fence request. With a shorter timeout, every attempt might time out. */
     private static final long TIMEOUT_MIN = TimeUnit.SECONDS.toNanos(1);
 
-    /** Whether writes are fenced, as far as the members have said. */
+    /** Whether writes can be fenced, according to the latest information from the members. */
     volatile boolean isAvailable;
     /** Whether the client has ever given up on a write that it could not fence. */
     boolean hasUnfencedWrite;
@@ -34,7 +34,7 @@ final class Fence {
     private final Session session;
     private Bytes secret = Bytes.EMPTY;
     private FenceRequest pending;
-    /** What the last call has asked, and its answer; null = there is no call. */
+    /** The latest fence request and the future for its response. The future is null if no call is in progress. */
     private FenceRequest asked;
     private CompletableFuture<FenceResponse> answer;
 
@@ -42,7 +42,10 @@ final class Fence {
         this.session = session;
     }
 
-    /** Says whether a request could show, or be overwritten by, a write that is not fenced yet. */
+    /**
+     * Returns whether a request must wait because it could observe, or be overwritten by, a write that has not been
+     * fenced yet.
+     */
     static boolean holdsBack(Request request) {
         if (request instanceof RangeRequest range) {
             return !range.serializable();
@@ -63,7 +66,10 @@ final class Fence {
         isAvailable = !secret.isEmpty() && welcome.features().contains(FEATURE);
     }
 
-    /** Notes that a call of the current session ends without a certain answer. Its caller is told afterwards. */
+    /**
+     * Records that a call in the current session has ended with an unknown outcome. This happens before the caller is
+     * notified.
+     */
     void abandon(Call<?> call) {
         if (call.isRepeatable) {
             return;
@@ -75,12 +81,15 @@ final class Fence {
         }
     }
 
-    /** Ignores how its call ends. Another one follows. */
+    /** Discards the result of the current fence request. A new request will be sent. */
     void forgetCall() {
         answer = null;
     }
 
-    /** Sends the pending fence, or the calls that have waited for it. Each turn of the client ends with this. */
+    /**
+     * Sends the pending fence request, or resumes the calls that were waiting for it. Called at the end of each event
+     * loop iteration.
+     */
     void tend(long now) {
         if (answer != null && answer.isDone()) {
             answer.whenComplete((response, error) -> settle((ZetcdException) error));

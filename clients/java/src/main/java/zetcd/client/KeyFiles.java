@@ -16,25 +16,26 @@ import javax.crypto.KeyAgreement;
 import org.zeromq.ZMQ;
 
 /**
- * Files that {@code zetcd keys} has made.
+ * The paths of key files created by {@code zetcd keys}.
  *
- * @param serverKeysFile holds the public keys of the members
- * @param keyFile holds the secret key of this client; null = a new pair for each connection
+ * @param serverKeysFile the file containing the members' public keys
+ * @param keyFile the file containing this client's secret key, or null to generate a new key pair for each
+ * connection
  */
 public record KeyFiles(Path serverKeysFile, Path keyFile) {
     private static final Pattern Z85 = Pattern.compile("[0-9a-zA-Z.\\-:+=^!/*?&<>()\\[\\]{}@%$#]{40}");
-    /** A public key is the agreement of its secret key with this point (RFC 7748). */
+    /** The X25519 base point. A key agreement between a secret key and this point yields the public key (RFC 7748). */
     private static final BigInteger BASE_POINT = BigInteger.valueOf(9);
 
-    /** Refuses null where a file must be. */
+    /** Checks that the server keys file is not null. */
     public KeyFiles {
         Objects.requireNonNull(serverKeysFile, "serverKeysFile");
     }
 
     /**
-     * Returns what the files hold now.
+     * Reads the current keys from the files.
      *
-     * @throws IllegalArgumentException a file cannot be read, or holds no such key
+     * @throws IllegalArgumentException if a file cannot be read or does not contain the expected key
      */
     public CurveKeys read() {
         List<String> members = keys("serverKeysFile", serverKeysFile, "curve-public");

@@ -4,16 +4,22 @@ import java.util.HashMap;
 import java.util.Map;
 import org.zeromq.ZMQ;
 
-/** Chooses the keys of each connection, and tells when a member has none of them. Members are named by address. */
+/**
+ * Selects the keys for each connection, and detects when none of the server keys matches a member. Members are
+ * identified by address.
+ */
 final class Keyring {
-    /** Handshakes that a member must end in a row before its key is blamed. One that stops ends a single one. */
+    /**
+     * The number of consecutive handshakes that a member must abort before the client assumes a key mismatch. A member
+     * that is shutting down aborts only one.
+     */
     private static final int FAILURES_MIN = 3;
 
     private final KeyFiles files;
     private final Log log;
-    /** Null = nothing is encrypted. */
+    /** The current keys, or null if encryption is disabled. */
     private CurveKeys keys;
-    /** Selects the key that is shown next. */
+    /** The index of the server key to try next for each member. */
     private final Map<String, Integer> positions = new HashMap<>();
     private final Map<String, Integer> failures = new HashMap<>();
 
@@ -27,7 +33,10 @@ final class Keyring {
         return keys != null;
     }
 
-    /** Gives a socket what the files hold now, or held when they were last readable. */
+    /**
+     * Configures a socket with the current keys. If the key files are unreadable, the most recently loaded keys are
+     * used.
+     */
     void prepare(ZMQ.Socket socket, String member) {
         try {
             keys = files != null ? files.read() : keys;
@@ -50,7 +59,10 @@ final class Keyring {
         failures.remove(member);
     }
 
-    /** Notes that a member has ended the handshake without a reason, as one with another key does. */
+    /**
+     * Records that a member aborted the handshake without giving a reason, which is what happens when its key does not
+     * match.
+     */
     Loss rejected(String member) {
         positions.merge(member, 1, Integer::sum);
         return failures.merge(member, 1, Integer::sum) < Math.max(FAILURES_MIN, 2 * keys.memberKeys().size())

@@ -14,8 +14,9 @@ import zetcd.messages.WatchCreateRequest;
 import zetcd.messages.WatchFilter;
 
 /**
- * The key of an election's leader, now and whenever the leader or its value changes.
- * Make it with {@link ZetcdClient#observe}. One thread reads at a time; any thread may close it.
+ * Reports the key of an election's current leader, and reports it again whenever the leader or its value changes.
+ * Use {@link ZetcdClient#observe} to create an instance. Only one thread may read from an instance at a time, but
+ * any thread may close it.
  */
 public final class Leaders implements AutoCloseable {
     private static final Duration FOR_EVER = Duration.ofDays(100 * 365);
@@ -23,11 +24,14 @@ public final class Leaders implements AutoCloseable {
     private final ZetcdClient client;
     private final Bytes name;
     private final Deque<Event> unread = new ArrayDeque<>();
-    /** Of the leader's key, or of all candidates while nobody leads; null = the leader must be read. */
+    /**
+     * The watch on the leader's key, or on all candidate keys while there is no leader. Null if the leader needs to be
+     * looked up.
+     */
     private volatile Watch watch;
     private volatile boolean isClosed;
     private boolean hasLeader;
-    /** The revision of what was returned last. */
+    /** The mod revision of the most recently returned key. */
     private long returned;
 
     Leaders(ZetcdClient client, Bytes name) {
@@ -36,18 +40,18 @@ public final class Leaders implements AutoCloseable {
     }
 
     /**
-     * Waits for the next leader, or for another value of the same one; returns null once it is closed.
+     * Waits for a new leader or for a change in the leader's value. Returns null once this observer is closed.
      *
-     * @throws ZetcdException the cluster does not answer; a later call tries again
+     * @throws ZetcdException if the cluster does not respond; the next call will try again
      */
     public KeyValue next() throws InterruptedException {
         return next(FOR_EVER);
     }
 
     /**
-     * Waits for the next leader, or for another value of the same one; returns null if the time is over.
+     * Waits for a new leader or for a change in the leader's value. Returns null if the timeout expires.
      *
-     * @throws ZetcdException the cluster does not answer; a later call tries again
+     * @throws ZetcdException if the cluster does not respond; the next call will try again
      */
     public KeyValue next(Duration patience) throws InterruptedException {
         long end = System.nanoTime() + patience.toNanos();
@@ -64,7 +68,7 @@ public final class Leaders implements AutoCloseable {
         return null;
     }
 
-    /** Waits for an update of the watch; returns false if there is none in time. */
+    /** Waits for a watch update. Returns false if none arrives before the timeout. */
     private boolean read(Duration patience) throws InterruptedException {
         try {
             WatchUpdate update = watch.next(patience);
@@ -106,7 +110,10 @@ public final class Leaders implements AutoCloseable {
         return event.kv();
     }
 
-    /** Watches what happens after a revision: to the leader, or to all candidates if there is none. */
+    /**
+     * Watches the leader's key for changes after the given revision. If there is no leader, watches all candidate keys
+     * instead.
+     */
     private void follow(KeyValue leader, long revision) {
         stopWatching();
         hasLeader = leader != null;

@@ -14,11 +14,13 @@ import zetcd.messages.LeaseKeepAliveResponse;
 import zetcd.messages.LeaseRevokeRequest;
 import zetcd.messages.LeaseRevokeResponse;
 
-/** A lease that is kept alive until it is closed. Keys that were written with it live as long as it does. */
+/**
+ * A lease that is kept alive until it is closed. Keys attached to the lease are deleted when it expires or is revoked.
+ */
 public final class Lease implements AutoCloseable {
     private static final long RETRY_NANOS = TimeUnit.MILLISECONDS.toNanos(500);
 
-    /** The keys that its locks use. They belong to the client's thread. */
+    /** The keys in use by this lease's locks. Accessed only on the client's thread. */
     final Map<Bytes, Claim> claims = new HashMap<>();
 
     private final ZetcdClient client;
@@ -26,9 +28,11 @@ public final class Lease implements AutoCloseable {
     private final long ttl;
     private final CompletableFuture<Void> lost = new CompletableFuture<>();
     private long expiry;
-    /** It is closed, or may have ended. That never changes again. */
+    /** Whether the lease has been closed or may have expired. Once set, this flag is never cleared. */
     private boolean isOver;
-    /** The cluster has said that it has ended, so its keys are deleted. */
+    /**
+     * Whether the cluster has confirmed that the lease no longer exists, which means that its keys have been deleted.
+     */
     private volatile boolean isGone;
     private Future<?> timer;
 
@@ -47,17 +51,20 @@ public final class Lease implements AutoCloseable {
         return ttl.toSeconds();
     }
 
-    /** The number that keys are written with. */
+    /** Returns the lease id, which is used to attach keys to the lease. */
     public long id() {
         return id;
     }
 
-    /** How long it lives without this process. */
+    /** Returns how long the lease remains valid if this process stops renewing it. */
     public Duration ttl() {
         return Duration.ofSeconds(ttl);
     }
 
-    /** Says whether the lease is closed, has ended, or may have. Nothing that hangs on it is owned then. */
+    /**
+     * Returns whether the lease has been closed, is gone, or may have expired. If so, the caller no longer owns any
+     * key, lock or leadership that depends on it.
+     */
     public synchronized boolean isLost() {
         return isOver || System.nanoTime() - expiry >= 0;
     }
@@ -66,17 +73,22 @@ public final class Lease implements AutoCloseable {
         return isGone;
     }
 
-    /** Completes if the lease ends before it is closed. */
+    /** Returns a future that completes if the lease is lost before it is closed. */
     public CompletableFuture<Void> lost() {
         return lost.copy();
     }
 
-    /** Returns a lock of a name. Each is a contender of its own: two of one lease exclude each other too. */
+    /**
+     * Returns a lock with the given name. Each instance is a separate contender, so two instances with the same name
+     * are mutually exclusive even if they share a lease.
+     */
     public Lock lock(String name) {
         return new Lock(new Contest(client, this, Bytes.of(name), false));
     }
 
-    /** Returns a candidate for a name. Two of one lease exclude each other too. */
+    /**
+     * Returns a candidate for the named election. Two candidates compete with each other even if they share a lease.
+     */
     public Election election(String name) {
         return new Election(new Contest(client, this, Bytes.of(name), true));
     }
@@ -126,7 +138,7 @@ public final class Lease implements AutoCloseable {
         }
     }
 
-    /** Takes a new expiry unless the lease counts as lost already, and says whether. */
+    /** Extends the expiry time and returns true, unless the lease is already considered lost. */
     private synchronized boolean extend(long until) {
         boolean isAlive = !isLost();
         expiry = isAlive ? until : expiry;
@@ -140,7 +152,7 @@ public final class Lease implements AutoCloseable {
         }
     }
 
-    /** Stops the renewals, and fails the locks that wait; returns false if that was done before. */
+    /** Stops renewing the lease and fails any pending lock attempts. Returns false if this has already been done. */
     private boolean end() {
         synchronized (this) {
             if (isOver) {
@@ -153,7 +165,7 @@ public final class Lease implements AutoCloseable {
         return true;
     }
 
-    /** Ends the lease, which deletes its keys. If no member answers, it ends by itself. */
+    /** Revokes the lease and deletes its keys. If no member responds, the lease is left to expire. */
     @Override
     public void close() {
         if (end()) {

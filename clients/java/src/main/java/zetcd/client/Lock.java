@@ -4,7 +4,7 @@ import java.util.concurrent.CompletableFuture;
 import zetcd.messages.Bytes;
 import zetcd.messages.Compare;
 
-/** A lock with a name in the cluster. Make it with {@link Lease#lock}. */
+/** A named distributed lock. Use {@link Lease#lock} to create an instance. */
 public final class Lock implements AutoCloseable {
     private final Contest contest;
 
@@ -13,51 +13,52 @@ public final class Lock implements AutoCloseable {
     }
 
     /**
-     * Waits for the lock. The result is the fencing token: it grows with every owner, so that whatever the
-     * lock protects can refuse one that was overtaken. Cancel the future to give up, or use
+     * Waits to acquire the lock, and completes with the fencing token. The token increases with each new owner, so
+     * the protected resource can reject requests from a previous owner. To stop waiting, cancel the future or use
      * {@link CompletableFuture#orTimeout}.
      */
     public CompletableFuture<Long> acquire() {
         return contest.acquire(Bytes.EMPTY);
     }
 
-    /** Takes the lock if it is free, and says whether. */
+    /** Acquires the lock if it is free. The result indicates whether the lock was acquired. */
     public CompletableFuture<Boolean> tryAcquire() {
         return contest.tryAcquire();
     }
 
-    /** The token of {@link #acquire}; 0 while the lock is not held. */
+    /** Returns the fencing token from {@link #acquire}, or 0 if the lock is not held. */
     public long fencingToken() {
         return contest.token();
     }
 
-    /** The key that stands for this contender. */
+    /** Returns the key that represents this contender. */
     public Bytes key() {
         return contest.key;
     }
 
-    /** The condition of a transaction that shall only succeed while this lock is held. */
+    /** Returns a transaction condition that is true only while this lock is held. */
     public Compare isOwner() {
         return contest.isOwner();
     }
 
-    /** Says whether it is held, as far as this process knows. */
+    /** Returns whether the lock is held, as far as this process knows. */
     public boolean isHeld() {
         return contest.token() != 0;
     }
 
     /**
-     * Lets the next one have it. If the future fails, the client keeps trying while the lease lives, and another
-     * call waits for the same release.
+     * Releases the lock to the next contender. If the future fails, the client keeps retrying for as long as the
+     * lease is alive. Calling this method again waits for the release that is already in progress.
      */
     public CompletableFuture<Void> release() {
         return contest.release();
     }
 
     /**
-     * Releases the lock and waits until that is done.
+     * Releases the lock and blocks until the release has completed.
      *
-     * @throws ZetcdException it is not released yet; the client keeps trying while the lease lives
+     * @throws ZetcdException if the lock has not been released yet; the client keeps retrying for as long as the
+     * lease is alive
      */
     @Override
     public void close() {

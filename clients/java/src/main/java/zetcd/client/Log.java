@@ -17,7 +17,7 @@ record Log(System.Logger logger) {
             return;
         }
         try {
-            // Keys, and the texts of members, must not begin a line of their own.
+            // Replace control characters so that keys and messages from members cannot inject log lines.
             logger.log(level, () -> event + ": " + fields.replaceAll("\\p{Cc}", "?"));
         } catch (RuntimeException broken) {
             return; // The client works without its log.

@@ -3,14 +3,14 @@ package zetcd.client;
 import zetcd.messages.AuthenticateRequest;
 import zetcd.messages.ErrorKind;
 
-/** Who a session speaks for, and which refusals a new log-in fixes. */
+/** Stores a session's credentials and determines which errors can be resolved by logging in again. */
 final class Login {
     private static final int LOGINS_MAX = 3;
 
     private String user;
     private String password;
     String token = "";
-    /** Of the newest log-in; what has a smaller id was sent with an older token. */
+    /** The id of the latest login request. Requests with lower ids were sent with an older token. */
     long requestId;
 
     Login(String user, String password) {
@@ -18,7 +18,9 @@ final class Login {
         this.password = password;
     }
 
-    /** Keeps a log-in that the program has made itself, for later sessions and tokens. */
+    /**
+     * Saves the credentials from an explicit login by the application, for use in later sessions and token renewals.
+     */
     void adopt(AuthenticateRequest request, String token) {
         this.user = request.name();
         this.password = request.password();
@@ -33,20 +35,20 @@ final class Login {
         return new AuthenticateRequest(user).withPassword(password).toBytes();
     }
 
-    /** Says whether it helps to log in and try again after an error. */
+    /** Returns whether logging in and retrying could resolve the error. */
     boolean mends(ZetcdException error, int attempts) {
         if (user.isEmpty() || attempts >= LOGINS_MAX) {
             return false;
         }
         return switch (error.kind()) {
             case INVALID_AUTH_TOKEN, AUTH_OLD_REVISION -> true;
-            // With a token, it is the name in the request that is empty.
+            // If the session has a token, this error refers to an empty user name in the request itself.
             case USER_EMPTY -> token.isEmpty();
             default -> false;
         };
     }
 
-    /** Says whether a refused log-in means that everybody is served. */
+    /** Returns whether a login error indicates that the member does not require authentication. */
     static boolean isNeedless(ZetcdException error) {
         return error.kind() == ErrorKind.AUTH_NOT_ENABLED
                 || error.kind() == ErrorKind.UNKNOWN_MESSAGE

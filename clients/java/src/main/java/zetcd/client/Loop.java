@@ -15,19 +15,25 @@ import zetcd.messages.Request;
 import zetcd.messages.Response;
 import zetcd.messages.WatchCreateRequest;
 
-/** The thread of a client: it alone touches the session and its socket. Leases and locks work on it too. */
+/**
+ * The client's event loop thread, which has exclusive access to the session and its socket. The lease and lock logic
+ * also runs on this thread.
+ */
 final class Loop implements AutoCloseable {
-    /** Frames taken at once, before other work has its turn. */
+    /** The maximum number of frames to process before yielding to other work. */
     private static final int FRAMES_MAX = 1000;
     private static final long POLL_MILLIS_MAX = 60_000;
     private static final long ERROR_PAUSE_NANOS = TimeUnit.MILLISECONDS.toNanos(10);
 
-    /** Something to do on the thread. */
+    /** A task that runs on the client's thread. */
     interface Task {
         void run(Session session, long now);
     }
 
-    /** The user's, unless it takes no more work: then the client's thread does it, and nobody waits for ever. */
+    /**
+     * Runs callbacks on the user's executor. If that executor rejects a callback, the client's thread runs it instead
+     * so that no caller waits forever.
+     */
     final Executor callbacks;
     final Log log;
 
@@ -39,7 +45,7 @@ final class Loop implements AutoCloseable {
     private final long start = System.nanoTime();
     private final Thread thread = Threads.daemon("zetcd-client", this::serve);
     private volatile boolean isClosing;
-    /** The thread takes no tasks any more. */
+    /** Whether the client's thread has stopped accepting tasks. */
     private volatile boolean isOver;
 
     Loop(ClientOptions options) {
@@ -63,7 +69,7 @@ final class Loop implements AutoCloseable {
 
     // --- for any thread -----------------------------------------------------------------------
 
-    /** Does something on the thread, soon. */
+    /** Queues a task to run on the client's thread. */
     void execute(Task task) {
         tasks.add(task);
         if (isOver) {
@@ -77,7 +83,7 @@ final class Loop implements AutoCloseable {
         execute((session, now) -> task.run());
     }
 
-    /** Does something on the thread, after some nanoseconds. */
+    /** Schedules a task to run on the client's thread after the given delay in nanoseconds. */
     Future<?> after(long nanos, Runnable task) {
         return Threads.after(nanos, () -> run(task));
     }
@@ -90,12 +96,12 @@ final class Loop implements AutoCloseable {
         return session.fence.isAvailable;
     }
 
-    /** Only the thread may ask this. */
+    /** Must be called on the client's thread. */
     boolean hasUnfencedWrite() {
         return session.fence.hasUnfencedWrite;
     }
 
-    /** Makes a call of the user. What hangs on its future never holds up the client. */
+    /** Sends a request on behalf of the user. Callbacks attached to the returned future never block the client. */
     <R extends Response> CompletableFuture<R> call(Request request, Class<R> type, long nanos) {
         Pending<R> pending = new Pending<>(request, type, nanos, callbacks);
         if (callsCount.incrementAndGet() > options.callsMax()) {
@@ -108,12 +114,15 @@ final class Loop implements AutoCloseable {
         return pending.submit();
     }
 
-    /** Makes a call of the client's own. It ends on the thread, so the user's calls and executor cannot delay it. */
+    /**
+     * Sends an internal request. The future completes on the client's thread, so it cannot be delayed by the user's
+     * calls or executor.
+     */
     <R extends Response> CompletableFuture<R> ask(Request request, Class<R> type, long nanos) {
         return new Pending<>(request, type, nanos, this::run).submit();
     }
 
-    /** Joins a call to the future of its caller. */
+    /** Links a call to the future that is returned to the caller. */
     private final class Pending<R extends Response> {
         private final Outcome<R> outcome = new Outcome<>(this::cancel);
         private final Call<R> call;
@@ -133,7 +142,10 @@ final class Loop implements AutoCloseable {
         }
     }
 
-    /** Begins a watch, which fails if no member has it in time. Its futures complete on the executor. */
+    /**
+     * Starts a watch, which fails if no member creates it before the timeout. The watch's futures complete on the given
+     * executor.
+     */
     Watch watch(WatchCreateRequest request, long nanos, Executor executor) {
         Watch watch = new Watch(request, this, executor);
         execute((session, now) -> session.watches.add(watch, now));
@@ -147,7 +159,7 @@ final class Loop implements AutoCloseable {
         return watch;
     }
 
-    /** Ends the thread and everything that waits. */
+    /** Stops the client's thread and fails all pending operations. */
     @Override
     public void close() {
         isClosing = true;
@@ -183,7 +195,7 @@ final class Loop implements AutoCloseable {
         }
     }
 
-    /** Whatever goes wrong ends the connection, not the client. */
+    /** Runs one event loop iteration. An unexpected exception closes the connection but leaves the client running. */
     private void tryTurn() {
         try {
             turn();
@@ -198,7 +210,7 @@ final class Loop implements AutoCloseable {
         long millis = wakeAt == Session.NEVER ? POLL_MILLIS_MAX : TimeUnit.NANOSECONDS.toMillis(wakeAt - now()) + 1;
         transport.poll(tasks.isEmpty() ? Math.max(0, Math.min(millis, POLL_MILLIS_MAX)) : 0);
         long now = now();
-        // In this order: what arrived before the end of a connection counts.
+        // Receive first, so that frames that arrived before the connection was closed are still processed.
         receive(now);
         session.turn(now);
         runTasks();
@@ -220,7 +232,10 @@ final class Loop implements AutoCloseable {
         }
     }
 
-    /** Ends a connection, after the frames that came since this turn has read: one may be GOAWAY. */
+    /**
+     * Handles a lost connection. Any frames that arrived since the last read are processed first, because one of them
+     * may be GOAWAY.
+     */
     void lose(long number, Loss loss) {
         execute((session, now) -> {
             if (session.connection != null && session.connection.number() == number) {
@@ -233,13 +248,14 @@ final class Loop implements AutoCloseable {
     private void runTasks() {
         synchronized (session) {
             for (Task task = tasks.poll(); task != null; task = tasks.poll()) {
-                // A call can be younger than this turn. An older time would lengthen its deadline.
+                // Read the clock again, because the call may have been created after this iteration began. A stale
+                // time would extend its deadline.
                 task.run(session, now());
             }
         }
     }
 
-    /** Does what the session asks for. */
+    /** Opens the connection that the session has requested and sends the queued frames. */
     private void flush() {
         transport.open(session.connection);
         while (!session.outbox.isEmpty() && transport.isOpen()) {

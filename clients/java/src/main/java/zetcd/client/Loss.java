@@ -1,9 +1,9 @@
 package zetcd.client;
 
 /**
- * Why a connection has ended.
+ * The reason a connection was lost.
  *
- * @param failure not null if another connection would fail alike
+ * @param failure non-null if a new connection would fail in the same way
  */
 record Loss(String reason, ConnectFailure failure) {
     static final Loss UNEXPLAINED = new Loss("the connection was lost");

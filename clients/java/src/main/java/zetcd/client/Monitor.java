@@ -6,7 +6,7 @@ import java.util.concurrent.TimeUnit;
 import org.zeromq.ZEvent;
 import org.zeromq.ZMQ;
 
-/** Follows the events of one socket on the client's thread, and tells the session why its connection has ended. */
+/** Monitors a socket's events on the client's thread, and reports the cause of a disconnect to the session. */
 final class Monitor {
     private static final int EVENTS = ZMQ.EVENT_CONNECTED
             | ZMQ.EVENT_HANDSHAKE_PROTOCOL
@@ -17,7 +17,7 @@ final class Monitor {
             | ZMQ.HANDSHAKE_FAILED_PROTOCOL
             | ZMQ.HANDSHAKE_FAILED_AUTH;
     private static final long STALL_CHECK_NANOS = TimeUnit.MILLISECONDS.toNanos(5);
-    /** A port that has not sent its greeting after this time is probed. */
+    /** How long to wait for the server's greeting before probing the port. */
     private static final long GREETING_NANOS = TimeUnit.MILLISECONDS.toNanos(250);
 
     private final Loop loop;
@@ -25,7 +25,7 @@ final class Monitor {
     private final long number;
     private final InetSocketAddress address;
     private boolean isGreeted;
-    /** A frame has come. */
+    /** Whether at least one frame has been received. */
     private boolean isProven;
     private boolean isEnded;
     private boolean isStalled;
@@ -37,7 +37,7 @@ final class Monitor {
         this.address = address;
     }
 
-    /** Sets a socket up before it connects. */
+    /** Configures a socket before it connects. */
     void attach(ZMQ.Socket socket) {
         keyring.prepare(socket, address.toString());
         socket.setEventHook(event -> loop.run(() -> take(event)), EVENTS);
@@ -50,7 +50,7 @@ final class Monitor {
         }
     }
 
-    /** Stops following the socket; says whether another address of the host may do better. */
+    /** Stops monitoring the socket. Returns whether it is worth trying another of the host's addresses. */
     boolean detach() {
         isEnded = true;
         return !isProven && !isStalled;
@@ -80,8 +80,9 @@ final class Monitor {
     }
 
     /**
-     * JeroMQ 0.6.0 never reads from about one new connection in ten. If it attaches its engine in the same round in
-     * which the connection was made, it cancels the channel's selection key and registers no new one.
+     * Works around a JeroMQ 0.6.0 bug that stalls about one in ten new connections. If JeroMQ attaches its engine in
+     * the same poll iteration that established the connection, it cancels the channel's selection key without
+     * registering a new one, and never reads from the channel.
      */
     private void checkForStall(SelectableChannel channel, boolean wasUnregistered) {
         if (isProven || isEnded) {

@@ -6,9 +6,9 @@ import java.util.Map;
 import java.util.concurrent.CompletableFuture;
 import java.util.concurrent.ConcurrentHashMap;
 
-/** Looks up names of hosts on threads of their own, because a name server may take its time. */
+/** Resolves host names on separate threads, because DNS lookups can be slow. */
 final class Names {
-    /** One look-up for each host at a time, however often it is asked for. */
+    /** The lookups in progress. Concurrent requests for the same host share a single lookup. */
     private final Map<String, CompletableFuture<InetAddress[]>> pending = new ConcurrentHashMap<>();
 
     CompletableFuture<InetAddress[]> find(String host) {

@@ -3,7 +3,7 @@ package zetcd.client;
 import java.util.Optional;
 import zetcd.messages.ErrorKind;
 
-/** No member could be reached in time, or the client is closed. Nothing was sent. */
+/** Thrown when no member could be reached in time, or when the client is closed. The request was not sent. */
 public final class NotConnectedException extends ZetcdException {
     private static final long serialVersionUID = 1;
 
@@ -18,7 +18,7 @@ public final class NotConnectedException extends ZetcdException {
         this.failure = failure;
     }
 
-    /** Says whether the endpoints or the keys are the cause. */
+    /** Returns the configuration error, if the failure was caused by incorrect endpoints or keys. */
     public Optional<ConnectFailure> connectFailure() {
         return Optional.ofNullable(failure);
     }

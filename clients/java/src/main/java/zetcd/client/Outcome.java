@@ -4,8 +4,8 @@ import java.util.concurrent.CompletableFuture;
 import java.util.concurrent.atomic.AtomicBoolean;
 
 /**
- * A future that notices when its user gives up, by {@code cancel} or {@code orTimeout}. The client hears of it
- * before any waiting thread does, so what that thread asks next comes after the fence or the clean-up.
+ * A future that detects when the user abandons it through {@code cancel} or {@code orTimeout}. The client is
+ * notified before any waiting thread wakes up, so that thread's next request is ordered after the fence or cleanup.
  */
 final class Outcome<T> extends CompletableFuture<T> {
     private final AtomicBoolean isDecided = new AtomicBoolean();
@@ -15,7 +15,7 @@ final class Outcome<T> extends CompletableFuture<T> {
         this.onGivingUp = onGivingUp;
     }
 
-    /** Completes it for the client, with the error if there is one. */
+    /** Completes the future on behalf of the client. If an error is given, the future completes exceptionally. */
     void settle(T value, Throwable error) {
         if (!isDecided.compareAndSet(false, true)) {
             return;

@@ -3,7 +3,10 @@ package zetcd.client;
 import java.util.concurrent.TimeUnit;
 import java.util.random.RandomGenerator;
 
-/** Pauses that double, half of each random. In nanoseconds. */
+/**
+ * Computes exponential backoff delays in nanoseconds. The delay doubles with each attempt, and half of it is
+ * randomized.
+ */
 record Pause(long firstMillis, long longestMillis) {
     long after(int attempts, RandomGenerator random) {
         long millis = Math.min(firstMillis << Math.min(attempts, 20), longestMillis);

@@ -7,24 +7,27 @@ import java.net.Socket;
 import java.nio.charset.StandardCharsets;
 import java.util.Arrays;
 
-/** Finds out what listens at an endpoint whose handshake fails. JeroMQ does not say why one does. */
+/** Determines what is listening on an endpoint when a handshake fails, because JeroMQ does not report the cause. */
 enum Probe {
-    /** Nothing was learned. */
+    /** The probe was inconclusive. */
     UNKNOWN,
-    /** It closes the connection without a word. */
+    /** The server closed the connection without sending anything. */
     CLOSES,
     NOT_ZMTP,
     PEER_PORT,
     UNENCRYPTED,
     ENCRYPTED;
 
-    /** Signature and version. ZMTP ignores the padding; the empty line in it makes an HTTP server answer at once. */
+    /**
+     * The ZMTP signature and version. The padding, which ZMTP ignores, contains a blank line that makes an HTTP server
+     * respond immediately.
+     */
     private static final byte[] GREETING_START = {(byte) 0xff, '\r', '\n', '\r', '\n', 0, 0, 0, 0, 0x7f, 3, 0};
-    /** The rest of a greeting, which begins with the mechanism. */
+    /** The length of the remainder of the greeting, starting with the security mechanism. */
     private static final int REST_BYTES = 52;
     private static final int PATIENCE_MILLIS = 1000;
 
-    /** Connects and asks. It blocks. */
+    /** Connects to the address and probes it. This method blocks. */
     static Probe of(InetSocketAddress address) {
         try (Socket socket = new Socket()) {
             socket.connect(address, PATIENCE_MILLIS);
@@ -46,7 +49,8 @@ enum Probe {
             return ENCRYPTED;
         }
         socket.getOutputStream().write(Arrays.copyOf("NULL".getBytes(StandardCharsets.US_ASCII), REST_BYTES));
-        // READY follows: flags, length, and properties with the type of the socket.
+        // Next comes the READY command, which consists of flags, a length, and properties that include the socket
+        // type.
         in.skipNBytes(1);
         String ready = text(in, Math.max(0, in.read()));
         return ready.contains("PULL") ? PEER_PORT : ready.contains("ROUTER") ? UNENCRYPTED : UNKNOWN;
@@ -56,7 +60,7 @@ enum Probe {
         return new String(in.readNBytes(length), StandardCharsets.ISO_8859_1);
     }
 
-    /** Returns why no connection of this client can work there; null if one may. */
+    /** Returns the reason this client cannot connect to the endpoint, or null if a connection might succeed. */
     Loss obstacle(boolean hasKeys) {
         return switch (this) {
             case NOT_ZMTP -> new Loss(

@@ -5,14 +5,14 @@ import zetcd.messages.TxnRequest;
 import zetcd.messages.TxnResponse;
 
 /**
- * Makes a transaction of a lock, again if its outcome is unknown. Each of them tests what it is about to change,
- * so doing it twice is doing it once: the one exception to the rule that a change is never repeated.
- * It belongs to the client's thread.
+ * Executes a lock transaction and retries it if the outcome is unknown. Lock transactions are idempotent because
+ * they check the state that they are about to modify. They are the only exception to the rule that writes are never
+ * repeated. Confined to the client's thread.
  */
 final class Repetition {
     private static final int ATTEMPTS = 3;
 
-    /** Cancelling it cancels the call that runs. */
+    /** The result of the transaction. Canceling this future cancels the call in progress. */
     final Outcome<TxnResponse> result = new Outcome<>(this::cancel);
 
     private final ZetcdClient client;
@@ -28,12 +28,12 @@ final class Repetition {
         send();
     }
 
-    /** Says whether a request has had no certain answer, so that it may be executed later. */
+    /** Returns whether any attempt has an unknown outcome and could therefore still be executed. */
     boolean mayComeLate() {
         return answers < attempts;
     }
 
-    /** Says whether the transaction may have been executed, or may still be. */
+    /** Returns whether the transaction may have been executed or could still be executed. */
     boolean mayHaveHappened() {
         return mayComeLate() || !result.isCompletedExceptionally();
     }
@@ -57,7 +57,8 @@ final class Repetition {
         } else {
             answers++;
         }
-        // Whatever a later attempt fails with, the first one may have happened.
+        // Report the unknown outcome even if a retry failed differently, because the first attempt may have been
+        // applied.
         result.settle(response, error != null && firstUnknown != null ? firstUnknown : error);
     }
 

@@ -7,8 +7,8 @@ import zetcd.messages.RangeRequest;
 import zetcd.messages.WatchCreateRequest;
 
 /**
- * Makes requests, for {@link ZetcdClient#call}, {@link Transaction} and {@link ZetcdClient#watch}.
- * Each has methods {@code with…} for everything else that it can say.
+ * Factory methods that create requests for {@link ZetcdClient#call}, {@link Transaction} and {@link
+ * ZetcdClient#watch}. Use a request's {@code with…} methods to set additional options.
  */
 public final class Requests {
     private static final Bytes FIRST = Bytes.of((byte) 0);
@@ -25,12 +25,12 @@ public final class Requests {
         return get(Bytes.of(key));
     }
 
-    /** Reads every key that begins so; the empty prefix means all. */
+    /** Reads all keys with the given prefix. An empty prefix matches every key. */
     public static RangeRequest getPrefix(Bytes prefix) {
         return new RangeRequest(begin(prefix)).withRangeEnd(prefix.prefixEnd());
     }
 
-    /** Reads every key that begins so; the empty prefix means all. */
+    /** Reads all keys with the given prefix. An empty prefix matches every key. */
     public static RangeRequest getPrefix(String prefix) {
         return getPrefix(Bytes.of(prefix));
     }
@@ -55,37 +55,37 @@ public final class Requests {
         return delete(Bytes.of(key));
     }
 
-    /** Deletes every key that begins so; the empty prefix means all. */
+    /** Deletes all keys with the given prefix. An empty prefix matches every key. */
     public static DeleteRangeRequest deletePrefix(Bytes prefix) {
         return new DeleteRangeRequest(begin(prefix)).withRangeEnd(prefix.prefixEnd());
     }
 
-    /** Deletes every key that begins so; the empty prefix means all. */
+    /** Deletes all keys with the given prefix. An empty prefix matches every key. */
     public static DeleteRangeRequest deletePrefix(String prefix) {
         return deletePrefix(Bytes.of(prefix));
     }
 
-    /** Watches a key from now on. */
+    /** Watches a key for future changes. */
     public static WatchCreateRequest watch(Bytes key) {
         return new WatchCreateRequest(0, key).withFragment(true);
     }
 
-    /** Watches a key from now on. */
+    /** Watches a key for future changes. */
     public static WatchCreateRequest watch(String key) {
         return watch(Bytes.of(key));
     }
 
-    /** Watches every key that begins so, from now on; the empty prefix means all. */
+    /** Watches all keys with the given prefix for future changes. An empty prefix matches every key. */
     public static WatchCreateRequest watchPrefix(Bytes prefix) {
         return watch(begin(prefix)).withRangeEnd(prefix.prefixEnd());
     }
 
-    /** Watches every key that begins so, from now on; the empty prefix means all. */
+    /** Watches all keys with the given prefix for future changes. An empty prefix matches every key. */
     public static WatchCreateRequest watchPrefix(String prefix) {
         return watchPrefix(Bytes.of(prefix));
     }
 
-    /** A key must not be empty: the first possible one stands for it. */
+    /** Replaces an empty prefix with the smallest possible key, because keys must not be empty. */
     private static Bytes begin(Bytes prefix) {
         return prefix.isEmpty() ? FIRST : prefix;
     }

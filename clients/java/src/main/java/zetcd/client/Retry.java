@@ -1,12 +1,12 @@
 package zetcd.client;
 
-/** What an error says about sending the same request again. */
+/** Indicates whether a failed request can be retried. */
 public enum Retry {
-    /** Nothing was done. The same request may be sent again. */
+    /** The request was not executed and is safe to retry. */
     SAFE,
-    /** It is not known what was done. */
+    /** The request may or may not have been executed. */
     AMBIGUOUS,
-    /** Nothing was done, and the same request will fail again until something else changes. */
+    /** The request was not executed, and retrying it will fail until the cause is resolved. */
     NEVER;
 
     static Retry of(long number) {

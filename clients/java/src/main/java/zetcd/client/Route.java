@@ -5,18 +5,18 @@ import java.util.List;
 import java.util.Map;
 import java.util.random.RandomGenerator;
 
-/** Which member comes next, and when. */
+/** Decides which member to connect to next, and when. */
 final class Route {
     private static final Pause PAUSE = new Pause(50, 1000);
 
     private final List<String> endpoints;
     private final RandomGenerator random;
     private int position;
-    /** Connections in a row that came to nothing. */
+    /** The number of consecutive failed connections. */
     private int failures;
-    /** Members that asked to be left alone, and until when. */
+    /** The earliest reconnect time for each member that has asked the client to back off. */
     private final Map<String, Long> avoided = new HashMap<>();
-    /** Members that will never serve this client. */
+    /** Members that have permanently rejected this client. */
     private final Map<String, ZetcdException> refusals = new HashMap<>();
 
     Route(List<String> endpoints, RandomGenerator random) {
@@ -44,7 +44,7 @@ final class Route {
         }
     }
 
-    /** The next failure is not the member's fault: there is no pause after it. */
+    /** Skips the backoff after the next failure, for cases where the member is not at fault. */
     void excuse() {
         failures = -1;
     }
@@ -53,7 +53,9 @@ final class Route {
         avoided.put(endpoint(), until);
     }
 
-    /** Notes that this member will never serve us; says whether that holds for all of them. */
+    /**
+     * Records that the current member has permanently rejected this client. Returns true if all members have done so.
+     */
     boolean refused(ZetcdException error) {
         refusals.put(endpoint(), error);
         return refusals.size() == endpoints.size();
@@ -63,13 +65,13 @@ final class Route {
         refusals.clear();
     }
 
-    /** Returns how long to wait after so many failures. */
+    /** Returns the backoff delay for the current number of failures. */
     long pause() {
         int rounds = failures / endpoints.size();
         return rounds == 0 ? 0 : PAUSE.after(rounds - 1, random);
     }
 
-    /** Goes to the next member that may be used, and returns from when on. */
+    /** Selects the next usable member, and returns the earliest time at which the client may connect to it. */
     long next(long now) {
         int best = position;
         long earliest = Long.MAX_VALUE;

@@ -15,10 +15,11 @@ import zetcd.messages.MalformedException;
 import zetcd.messages.Welcome;
 
 /**
- * The client's side of the protocol, without sockets or clock: frames and the time go in, frames come out.
+ * The client side of the protocol, implemented as a state machine with no sockets or clock. It takes incoming frames
+ * and the current time as input, and produces outgoing frames.
  *
- * <p>{@link Loop} opens a socket for {@link #connection}, sends what is in {@link #outbox}, and calls
- * {@link #receive}, {@link #lost} and {@link #handleTimer}. All times are nanoseconds of one clock.
+ * <p>{@link Loop} opens a socket for {@link #connection}, sends the frames in {@link #outbox}, and calls {@link
+ * #receive}, {@link #lost} and {@link #handleTimer}. All times are in nanoseconds and come from the same clock.
  *
  * <pre>
  * IDLE ──call──▶ CONNECTING ──WELCOME──▶ READY ◀──token──▶ LOGGING_IN
@@ -31,16 +32,16 @@ final class Session {
     static final long NEVER = Long.MAX_VALUE;
 
     private static final long SECOND = TimeUnit.SECONDS.toNanos(1);
-    /** A member that lives is kept at least so long. */
+    /** The minimum time to remain connected to a live member before switching to another. */
     private static final long STAY = SECOND;
-    /** Clients of a member that stops come to the others within this time. */
+    /** When a member shuts down, its clients spread their reconnects to other members over this interval. */
     private static final long GOAWAY_SPREAD = SECOND / 10;
     private static final long PING_INTERVAL_MILLIS_MAX = 60_000;
     private static final long PAUSE_MILLIS_MAX = 10_000;
 
     enum State { IDLE, CONNECTING, LOGGING_IN, READY, PAUSED, CLOSED }
 
-    /** A connection that should exist; another number is another socket. */
+    /** A connection that the session has requested. When the number changes, a new socket must be opened. */
     record Connection(long number, String endpoint) {}
 
     final ClientOptions options;
@@ -54,7 +55,7 @@ final class Session {
     /** Frames to send on the current connection, in order. */
     final Deque<byte[]> outbox = new ArrayDeque<>();
     Connection connection;
-    /** What the member can do beyond the protocol's first version. */
+    /** The optional protocol features that the member supports. */
     List<String> features = List.of();
 
     private State state = State.IDLE;
@@ -82,7 +83,7 @@ final class Session {
         return state == State.READY;
     }
 
-    /** Says why nothing can be sent now. */
+    /** Returns an exception that explains why requests cannot currently be sent. */
     NotConnectedException obstacle() {
         if (lastError == null) {
             return new NotConnectedException(route.endpoint() + ": no answer yet");
@@ -102,7 +103,7 @@ final class Session {
         }
     }
 
-    /** Connects if nobody has wanted anything until now. */
+    /** Starts connecting if the session is idle. */
     void want(long now) {
         if (state == State.IDLE) {
             connectFrom(now, now);
@@ -160,7 +161,7 @@ final class Session {
         }
     }
 
-    /** Sends what has waited for the session. */
+    /** Marks the session as ready and sends the requests that were waiting for it. */
     private void serve(long now) {
         state = State.READY;
         timerAt = now + pingInterval;
@@ -192,7 +193,7 @@ final class Session {
 
     private void sessionRefused(ZetcdException error, long now) {
         boolean isFinal = state == State.CONNECTING && error.retry() == Retry.NEVER && route.refused(error);
-        // A session that only fell asleep goes on where it was.
+        // If the session merely expired, reconnect to the same member.
         end(error, now, error.kind() != ErrorKind.SESSION_EXPIRED);
         if (isFinal) {
             fence.forgetCall();
@@ -225,7 +226,7 @@ final class Session {
         timerAt = now + options.timeout().toNanos();
     }
 
-    /** Logs in because a request was refused, unless that has happened since it was sent. */
+    /** Logs in after a request was rejected, unless the client has already logged in since sending that request. */
     void logInAfter(long id, long now) {
         if (state == State.READY && id > login.requestId) {
             logIn(now);
@@ -246,7 +247,7 @@ final class Session {
 
     // --- connections --------------------------------------------------------------------------
 
-    /** Connects to the next member, but not before a time. */
+    /** Connects to the next member no earlier than the given time. */
     private void connectFrom(long at, long now) {
         long from = Math.max(at, route.next(now));
         if (from > now) {
@@ -267,19 +268,20 @@ final class Session {
         send(Frame.encode(Frame.HELLO, 0, 0, hello.withClient(options.clientName()).withToken(login.token).toBytes()));
     }
 
-    /** Replaces a connection that has carried nothing by another one to the same member. */
+    /** Replaces a connection that has not carried any data with a new connection to the same member. */
     void connectAgain(long number) {
         if (state == State.CONNECTING && connection.number == number) {
             connect();
         }
     }
 
-    /** Notes that the socket of a connection came to its end. */
+    /** Handles the loss of a connection's socket. */
     void lost(long number, Loss loss, long now) {
         if (connection == null || connection.number != number) {
             return;
         }
-        // Options that have worked once may work again, for example after a change of keys.
+        // Keep retrying if these options have worked before, because they may work again (for example, after a key
+        // rotation).
         Retry retry = loss.failure() != null && !wasWelcomed ? Retry.NEVER : Retry.SAFE;
         String detail = connection.endpoint + ": " + loss.reason();
         sessionRefused(new NotConnectedException(detail, loss.failure(), retry), now);
@@ -306,7 +308,10 @@ final class Session {
         }
     }
 
-    /** Tries another member if this one does not serve, unless that would leave an outcome unknown. */
+    /**
+     * Switches to another member when the current one is not serving requests, unless that would leave a write with an
+     * unknown outcome.
+     */
     void moveOn(ZetcdException error, long now) {
         boolean isOld = now >= readyAt + STAY;
         if (state == State.READY && isOld && route.hasOthers() && !calls.hasMutationInFlight()) {
@@ -314,7 +319,7 @@ final class Session {
         }
     }
 
-    /** Leaves the session. Only {@link #outbox} may be used afterwards. */
+    /** Closes the session. Only {@link #outbox} may be used afterward. */
     void close() {
         ZetcdException error = new NotConnectedException("the client is closed");
         if (state == State.READY) {
@@ -334,8 +339,9 @@ final class Session {
     }
 
     /**
-     * Notes that the client's thread has its turn. A member gives up a session that slept for too long.
-     * Nobody should learn that from the answer to a change, whose outcome would then be unknown.
+     * Records an event loop iteration, and drops the connection if the client was paused long enough for the member
+     * to expire the session. Otherwise, the client might discover the expiry only by sending a write, whose outcome
+     * would then be unknown.
      */
     void turn(long now) {
         long slept = now - lastTurn;

@@ -7,9 +7,9 @@ import java.util.concurrent.Future;
 import java.util.concurrent.ScheduledThreadPoolExecutor;
 import java.util.concurrent.TimeUnit;
 
-/** The threads that all clients share. They use nothing that other code of the program can keep busy. */
+/** The threads shared by all clients. They do not depend on any pool that other application code could saturate. */
 final class Threads {
-    /** Runs what hangs on the futures of clients, unless the user has named an executor. */
+    /** The default executor for callbacks attached to a client's futures, used unless the user specifies another. */
     static final Executor CALLBACKS = new ForkJoinPool(
             Math.max(4, Runtime.getRuntime().availableProcessors()), Threads::callbackThread, null, true);
 
@@ -30,14 +30,14 @@ final class Threads {
         return thread;
     }
 
-    /** Returns a thread that is not started yet, and does not keep the program from ending. */
+    /** Returns an unstarted daemon thread, which does not prevent the program from exiting. */
     static Thread daemon(String name, Runnable task) {
         Thread thread = new Thread(task, name);
         thread.setDaemon(true);
         return thread;
     }
 
-    /** Runs a task that does not block, after some nanoseconds. */
+    /** Schedules a task to run after the given delay in nanoseconds. The task must not block. */
     static Future<?> after(long nanos, Runnable task) {
         return TIMER.schedule(task, nanos, TimeUnit.NANOSECONDS);
     }

@@ -8,7 +8,10 @@ import zetcd.messages.Operation;
 import zetcd.messages.TxnRequest;
 import zetcd.messages.TxnResponse;
 
-/** Conditions, and what happens at once if all hold, or if one does not. */
+/**
+ * Builds a transaction, which atomically runs one list of operations if all of its conditions are true, and another
+ * list otherwise.
+ */
 public final class Transaction {
     private final ZetcdClient client;
     private final List<Compare> conditions = new ArrayList<>();
@@ -25,24 +28,24 @@ public final class Transaction {
         return this;
     }
 
-    /** Adds what is done if all conditions hold. */
+    /** Adds operations to run if all conditions are true. */
     public Transaction then(Operation... more) {
         success.addAll(List.of(more));
         return this;
     }
 
-    /** Adds what is done if a condition does not hold. */
+    /** Adds operations to run if any condition is false. */
     public Transaction otherwise(Operation... more) {
         failure.addAll(List.of(more));
         return this;
     }
 
-    /** Returns it as an operation of another transaction. */
+    /** Returns this transaction as a request that can be nested in another transaction. */
     public TxnRequest toRequest() {
         return new TxnRequest(conditions, success, failure);
     }
 
-    /** Does it. */
+    /** Executes the transaction. */
     public CompletableFuture<TxnResponse> commit() {
         return client.call(toRequest(), TxnResponse.class);
     }

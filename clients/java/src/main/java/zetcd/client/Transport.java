@@ -16,14 +16,20 @@ import org.zeromq.ZContext;
 import org.zeromq.ZMQ;
 import org.zeromq.ZMQException;
 
-/** The ZeroMQ socket of at most one connection. Everything but {@link #wake} belongs to one thread. */
+/**
+ * Manages the ZeroMQ socket for one connection at a time. All methods except {@link #wake} must be called from the same
+ * thread.
+ */
 final class Transport implements AutoCloseable {
     private static final int RECEIVE_QUEUE_FRAMES = 1000;
     private static final int SEND_QUEUE_FRAMES = 1 << 16;
-    /** ZeroMQ must not connect again by itself. It does so after this time, and then its socket is gone. */
+    /**
+     * A reconnect interval that effectively disables ZeroMQ's automatic reconnects, because the socket is closed before
+     * the interval elapses.
+     */
     private static final int NEVER_MILLIS = 24 * 3600 * 1000;
     private static final int FAREWELL_MILLIS = 200;
-    /** Place of the pipe in the poller: it is registered first. */
+    /** The pipe's index in the poller. The pipe is always registered first. */
     private static final int PIPE = 0;
 
     private final ClientOptions options;
@@ -31,16 +37,19 @@ final class Transport implements AutoCloseable {
     private final Keyring keyring;
     private ZContext context;
     private ZMQ.Poller poller;
-    /** ZeroMQ's own thread has ended by an error: what it served is of no more use. */
+    /** Whether ZeroMQ's internal thread has crashed, leaving its context and sockets unusable. */
     private volatile boolean isBroken;
     private final Pipe pipe;
     private final AtomicBoolean isWoken = new AtomicBoolean();
     private final Names names = new Names();
-    /** Connections to an endpoint that brought nothing: its next address may do better. */
+    /**
+     * The number of connections to each endpoint that never received a frame. Used to rotate through the endpoint's
+     * addresses.
+     */
     private final Map<String, Integer> fruitless = new HashMap<>();
     private ZMQ.Socket socket;
     private volatile Session.Connection connection;
-    /** Of the address of the connection; null = it is known. */
+    /** The pending address lookup for the connection, or null once the address is known. */
     private CompletableFuture<InetAddress[]> lookup;
     private Monitor monitor;
 
@@ -67,7 +76,10 @@ final class Transport implements AutoCloseable {
         poller.register(pipe.source(), ZMQ.Poller.POLLIN);
     }
 
-    /** JeroMQ takes a length from 2^63 on as negative. It then fails on its own thread, and keeps the connection. */
+    /**
+     * Drops the connection after an invalid frame length. JeroMQ interprets a length of 2^63 or more as negative and
+     * throws on its own thread, but leaves the connection open.
+     */
     private void notice(Throwable error) {
         Session.Connection current = connection;
         boolean isLength = error instanceof NegativeArraySizeException || error instanceof IllegalArgumentException;
@@ -80,7 +92,9 @@ final class Transport implements AutoCloseable {
         loop.execute((session, now) -> session.lost(lost.number(), new Loss(reason), now));
     }
 
-    /** Ends ZeroMQ's threads. That takes for ever if one has ended by an error, so nobody waits for it. */
+    /**
+     * Shuts down ZeroMQ's threads in the background, because the shutdown blocks forever if one of them has crashed.
+     */
     private Thread end() {
         Thread thread = Threads.daemon("zetcd-end", context::close);
         poller.close();
@@ -88,7 +102,7 @@ final class Transport implements AutoCloseable {
         return thread;
     }
 
-    /** Ends {@link #poll}, now or the next time. */
+    /** Makes the current or next call to {@link #poll} return immediately. */
     void wake() {
         if (isWoken.compareAndSet(false, true)) {
             try {
@@ -99,10 +113,11 @@ final class Transport implements AutoCloseable {
         }
     }
 
-    /** Waits for frames, a call of {@link #wake}, or the end of the time. */
+    /** Waits until a frame arrives, {@link #wake} is called, or the timeout expires. */
     void poll(long millis) {
         poller.poll(millis);
-        // Only once the byte is there: it would wake every later call otherwise, for nothing.
+        // Reset the flag only after reading the wakeup byte. An unread byte would make every later poll return
+        // immediately.
         if (poller.pollin(PIPE)) {
             try {
                 pipe.source().read(ByteBuffer.allocate(16));
@@ -113,7 +128,7 @@ final class Transport implements AutoCloseable {
         }
     }
 
-    /** Makes the connection the only one; null = there is none. */
+    /** Replaces the current connection with the given one, or just closes it if the argument is null. */
     void open(Session.Connection wanted) {
         if (wanted == connection) {
             return;
@@ -131,7 +146,7 @@ final class Transport implements AutoCloseable {
         }
     }
 
-    /** Connects once the address is known; returns whether frames can be sent. */
+    /** Connects if the address has been resolved, and returns whether frames can be sent. */
     boolean isOpen() {
         if (lookup != null && lookup.isDone()) {
             InetAddress[] addresses = lookup.join();
@@ -173,12 +188,12 @@ final class Transport implements AutoCloseable {
         return made;
     }
 
-    /** Sends a frame; returns false if the member has not read for so long that there is no room. */
+    /** Sends a frame. Returns false if the send queue is full because the member has stopped reading. */
     boolean send(byte[] frame) {
         return socket.send(frame, ZMQ.DONTWAIT);
     }
 
-    /** Returns the next frame, or null. */
+    /** Returns the next frame, or null if none is available. */
     byte[] receive() {
         byte[] frame = socket != null ? socket.recv(ZMQ.DONTWAIT) : null;
         if (frame != null) {
@@ -202,7 +217,7 @@ final class Transport implements AutoCloseable {
         connection = null;
     }
 
-    /** Ends everything; a farewell has a moment to leave. */
+    /** Closes the transport, allowing a short time for the final frames to be sent. */
     @Override
     public void close() {
         shut(FAREWELL_MILLIS);

@@ -2,7 +2,10 @@ package zetcd.client;
 
 import zetcd.messages.ErrorKind;
 
-/** Nobody knows whether the change was made: its answer was lost, or the member does not know either. */
+/**
+ * Thrown when a write may or may not have been applied, either because the response was lost or because the member
+ * itself does not know the outcome.
+ */
 public final class UnknownOutcomeException extends ZetcdException {
     private static final long serialVersionUID = 1;
 

@@ -17,39 +17,40 @@ import zetcd.messages.WatchCredit;
 import zetcd.messages.WatchResponse;
 
 /**
- * Tells every change of some keys, in order, without a gap and without repetition, also when members die.
+ * Delivers every change to a key or range in order, with no gaps or duplicates, even if members fail.
  *
- * <p>Read it with {@link #next}, as an {@link Iterable} of events, or with {@link #ready} and {@link #poll}.
- * What is not read waits at the member, not in this process. One thread reads at a time.
+ * <p>To read from a watch, call {@link #next}, use the watch as an {@link Iterable} of events, or combine {@link
+ * #ready} with {@link #poll}. If the reader falls behind, the backlog remains on the member instead of accumulating
+ * in this process. Only one thread may read at a time.
  */
 public final class Watch implements AutoCloseable, Iterable<Event> {
     private static final int CREDIT_MESSAGES = 1024;
     private static final int CREDIT_BYTES = 4 << 20;
 
-    /** An update that nobody has read, and the credit that it took. */
+    /** An unread update, together with the flow-control credit that it consumed. */
     private record Unread(long streamId, int messages, long bytes, WatchUpdate update) {}
 
-    /** Completes once a member has it. */
+    /** Completes once a member has created the watch. */
     final CompletableFuture<Watch> opened = new CompletableFuture<>();
 
     private final WatchCreateRequest request;
     private final Loop loop;
-    /** Completes its futures. */
+    /** The executor on which this watch's futures are completed. */
     private final Executor executor;
     private final Deque<Unread> queue = new ArrayDeque<>();
-    /** What an iterator has left of an update, and the revision of that update. */
+    /** The remaining events of an update that an iterator has partially consumed, and that update's revision. */
     private final Deque<Event> rest = new ArrayDeque<>();
     private long restRevision;
-    /** Whether events have come since {@link #isIdle} was last asked. */
+    /** Whether any events have arrived since the last call to {@link #isIdle}. */
     private boolean hasBroughtEvents;
     private CompletableFuture<Void> ready = new CompletableFuture<>();
-    /** Ends the watch once everything before was read. */
+    /** The error that terminated the watch. It is thrown once all earlier updates have been read. */
     private ZetcdException error;
     private boolean isClosed;
-    /** 0 = not open in the current session. */
+    /** The stream id, or 0 if the watch has no open stream in the current session. */
     private long streamId;
     private boolean isCreated;
-    /** The first revision of which not everything was put into the queue. */
+    /** The first revision whose events have not all been queued yet. */
     private long nextRevision;
     private int refusals;
     private long expectedSequence;
@@ -73,7 +74,7 @@ public final class Watch implements AutoCloseable, Iterable<Event> {
     /**
      * Returns the next update, or null if there is none yet.
      *
-     * @throws ZetcdException the watch has ended, and everything before was read
+     * @throws ZetcdException if the watch has failed and all earlier updates have been read
      */
     public WatchUpdate poll() {
         Unread next;
@@ -102,7 +103,10 @@ public final class Watch implements AutoCloseable, Iterable<Event> {
         return next.update;
     }
 
-    /** Returns a future that completes when {@link #poll} has something to say. It may be cancelled. */
+    /**
+     * Returns a future that completes when {@link #poll} has an update or error to report, or when the watch is closed.
+     * The future can safely be canceled.
+     */
     public synchronized CompletableFuture<Void> ready() {
         if (hasNews()) {
             return CompletableFuture.completedFuture(null);
@@ -111,9 +115,9 @@ public final class Watch implements AutoCloseable, Iterable<Event> {
     }
 
     /**
-     * Waits for the next update; returns null if the time is over, or the watch is closed.
+     * Waits for the next update. Returns null if the timeout expires or the watch is closed.
      *
-     * @throws ZetcdException the watch has ended
+     * @throws ZetcdException if the watch has failed
      */
     public WatchUpdate next(Duration patience) throws InterruptedException {
         long end = System.nanoTime() + patience.toNanos();
@@ -126,9 +130,9 @@ public final class Watch implements AutoCloseable, Iterable<Event> {
     }
 
     /**
-     * Waits for the next update; returns null if the watch is closed.
+     * Waits for the next update. Returns null if the watch is closed.
      *
-     * @throws ZetcdException the watch has ended
+     * @throws ZetcdException if the watch has failed
      */
     public WatchUpdate next() throws InterruptedException {
         synchronized (this) {
@@ -140,8 +144,8 @@ public final class Watch implements AutoCloseable, Iterable<Event> {
     }
 
     /**
-     * Iterates over the events, waiting for each. It ends when the watch is closed or the thread interrupted.
-     * After a {@code break}, the next reader continues with the next event.
+     * Returns a blocking iterator over the events. Iteration stops when the watch is closed or the thread is
+     * interrupted. If you {@code break} out of a loop, the next read resumes with the following event.
      */
     @Override
     public Iterator<Event> iterator() {
@@ -168,7 +172,7 @@ public final class Watch implements AutoCloseable, Iterable<Event> {
         };
     }
 
-    /** Waits until {@link #rest} has an event; returns false if the watch is closed. */
+    /** Waits until {@link #rest} contains an event. Returns false if the watch is closed. */
     private boolean awaitEvent() throws InterruptedException {
         while (!hasRest()) {
             WatchUpdate update = next();
@@ -187,7 +191,7 @@ public final class Watch implements AutoCloseable, Iterable<Event> {
         return !rest.isEmpty();
     }
 
-    /** Ends the watch. What was not read can still be read. */
+    /** Closes the watch. Updates that have already been received can still be read. */
     @Override
     public void close() {
         synchronized (this) {
@@ -217,12 +221,12 @@ public final class Watch implements AutoCloseable, Iterable<Event> {
         return streamId;
     }
 
-    /** Whether it needs a stream, and so little is unread that the credit of a new one is due. */
+    /** Returns whether the watch needs a stream and has few enough unread updates to open one with full credit. */
     synchronized boolean canOpen() {
         return streamId == 0 && !isClosed && error == null && queue.size() <= CREDIT_MESSAGES / 2;
     }
 
-    /** Whether it has nothing unread, and has brought no event since the last question. */
+    /** Returns whether the watch has no unread updates and has received no events since this method was last called. */
     synchronized boolean isIdle() {
         boolean isIdle = isCreated && expectedSequence > 1 && !hasBroughtEvents && queue.isEmpty();
         hasBroughtEvents = false;
@@ -233,18 +237,20 @@ public final class Watch implements AutoCloseable, Iterable<Event> {
         return request.needLeader();
     }
 
-    /** Begins a stream; returns what to send. */
+    /** Starts a new stream and returns the create request to send. */
     synchronized WatchCreateRequest open(long id) {
         streamId = id;
         expectedSequence = 1;
         readMessages = readBytes = 0;
         creditMessages = CREDIT_MESSAGES;
         creditBytes = CREDIT_BYTES;
-        // Until it was created once, "from now on" means the moment of its creation.
+        // A watch for future changes has no fixed start revision until it has been created for the first time.
         return request.withStartRevision(isCreated ? nextRevision : request.startRevision()).withStreamId(id);
     }
 
-    /** Notes that the stream is gone; of an incomplete revision everything will come again. */
+    /**
+     * Records that the stream has been lost. A partially received revision is discarded and will be sent again in full.
+     */
     synchronized void suspend() {
         streamId = 0;
         clearFragments();
@@ -257,9 +263,9 @@ public final class Watch implements AutoCloseable, Iterable<Event> {
     }
 
     /**
-     * Takes a response; returns false if one before it was lost.
+     * Processes a response. Returns false if an earlier response was lost.
      *
-     * @throws MalformedException the member sends more than it may
+     * @throws MalformedException if the member exceeds its flow-control credit
      */
     synchronized boolean receive(WatchResponse response, int size, long bytesMax) {
         if (response.sequence() != expectedSequence) {
@@ -268,7 +274,7 @@ public final class Watch implements AutoCloseable, Iterable<Event> {
         expectedSequence++;
         creditMessages--;
         creditBytes -= size;
-        // The last revision may overdraw the credit, by all its fragments.
+        // The member may exceed its credit in order to send all fragments of the last revision.
         if (creditMessages < -CREDIT_MESSAGES || creditBytes < -bytesMax) {
             throw new MalformedException("a watch sends more than it has credit for");
         }
@@ -309,7 +315,7 @@ public final class Watch implements AutoCloseable, Iterable<Event> {
         clearFragments();
     }
 
-    /** Returns why a member has ended a watch. */
+    /** Returns an exception that explains why the member canceled a watch. */
     static ZetcdException reason(WatchResponse response) {
         if (response.compactRevision() != 0) {
             return new WatchCompactedException(response.compactRevision());
@@ -325,7 +331,7 @@ public final class Watch implements AutoCloseable, Iterable<Event> {
         }
     }
 
-    /** Ends it with an error. */
+    /** Terminates the watch with an error. */
     synchronized void fail(ZetcdException reason) {
         if (error == null && !isClosed) {
             error = reason;
@@ -334,7 +340,7 @@ public final class Watch implements AutoCloseable, Iterable<Event> {
         }
     }
 
-    /** Returns how often it was refused before, since it was created last. */
+    /** Records a rejection, and returns the number of previous rejections since the watch was last created. */
     synchronized int countRefusal() {
         return refusals++;
     }
@@ -348,7 +354,7 @@ public final class Watch implements AutoCloseable, Iterable<Event> {
         return streamId != 0 && (readMessages >= CREDIT_MESSAGES / 2 || readBytes >= CREDIT_BYTES / 2);
     }
 
-    /** Returns the credit to grant now, or null. */
+    /** Returns the credit to grant to the member, or null if none is due. */
     synchronized WatchCredit credit() {
         if (!isCreditDue() || error != null) {
             return null;

@@ -2,7 +2,10 @@ package zetcd.client;
 
 import zetcd.messages.ErrorKind;
 
-/** The history that a watch still needed is gone. Read the keys anew, and watch from there. */
+/**
+ * Thrown when revisions that a watch still needs have been compacted. To recover, read the keys again and start a new
+ * watch from that point.
+ */
 public final class WatchCompactedException extends ZetcdException {
     private static final long serialVersionUID = 1;
 
@@ -13,7 +16,7 @@ public final class WatchCompactedException extends ZetcdException {
         this.compactRevision = compactRevision;
     }
 
-    /** The first revision from which a new watch can start. */
+    /** Returns the earliest revision from which a new watch can start. */
     public long compactRevision() {
         return compactRevision;
     }

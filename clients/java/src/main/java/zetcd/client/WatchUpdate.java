@@ -4,13 +4,13 @@ import java.util.List;
 import zetcd.messages.Event;
 
 /**
- * What a watch has to say at once.
+ * A batch of events delivered by a watch.
  *
- * @param revision the watch has told everything up to this revision
- * @param events in the order of their revisions; empty if it only says how far it has come
+ * @param revision the revision up to which all events have been delivered
+ * @param events the events in revision order, or an empty list for a progress notification
  */
 public record WatchUpdate(long revision, List<Event> events) {
-    /** Keeps the events from changing. */
+    /** Makes an immutable copy of the event list. */
     public WatchUpdate {
         events = List.copyOf(events);
     }

@@ -14,9 +14,9 @@ import zetcd.messages.WatchCredit;
 import zetcd.messages.WatchProgressRequest;
 import zetcd.messages.WatchResponse;
 
-/** The watches of a session, each with a stream of its own: who does not read one holds up that one only. */
+/** Manages a session's watches. Each watch has its own stream, so a slow reader does not block other watches. */
 final class Watches {
-    /** The feature of members that do not ignore {@code needLeader}. */
+    /** The feature advertised by members that support {@code needLeader}. */
     private static final String NEED_LEADER = "need-leader";
     private static final long PROGRESS_INTERVAL = TimeUnit.SECONDS.toNanos(5);
 
@@ -44,7 +44,10 @@ final class Watches {
         return progressAt;
     }
 
-    /** Asks how far idle watches have come. Otherwise a compaction would end them at the next reconnect. */
+    /**
+     * Requests progress notifications for idle watches. Without these, a compaction would cause idle watches to fail at
+     * the next reconnect.
+     */
     void handleTimer(long now) {
         if (now < progressAt) {
             return;
@@ -57,12 +60,14 @@ final class Watches {
         });
     }
 
-    /** Opens every watch that has no stream. */
+    /** Opens a stream for every watch that does not have one. */
     void open() {
         List.copyOf(all).forEach(this::tend);
     }
 
-    /** Does what reading has made due: a stream, or credit. */
+    /**
+     * Opens a stream for the watch or grants the member more credit, if enough of the watch's updates have been read.
+     */
     void tend(Watch watch) {
         if (!all.contains(watch)) {
             return;
@@ -103,7 +108,7 @@ final class Watches {
         }
     }
 
-    /** Returns false if no stream has this id. */
+    /** Handles an error response on a watch stream. Returns false if no stream has this id. */
     boolean refused(long id, ZetcdException error, long now) {
         Watch watch = streams.remove(id);
         if (watch == null) {
@@ -140,13 +145,13 @@ final class Watches {
         watch.suspend();
     }
 
-    /** Notes that the session has ended. */
+    /** Suspends all watches after the session has ended. */
     void suspend() {
         streams.clear();
         all.forEach(Watch::suspend);
     }
 
-    /** Ends every watch. */
+    /** Fails all watches with the given error. */
     void fail(ZetcdException error) {
         List<Watch> ended = new ArrayList<>(all);
         all.clear();

@@ -17,13 +17,14 @@ import zetcd.messages.Response;
 import zetcd.messages.WatchCreateRequest;
 
 /**
- * A client of a zetcd cluster. It may be used by any number of threads.
+ * A thread-safe client for a zetcd cluster.
  *
- * <p>It connects when it is first used, and goes on with another member when one dies. Reads are repeated
- * until their time is over. A change is never sent twice, unless the member said that nothing was done:
- * if its answer is lost, the call fails with {@link UnknownOutcomeException}.
+ * <p>The client connects on first use, and switches to another member if the current one fails. Reads are retried
+ * until they time out. A write is never resent unless the member reports that it was not executed. If the response
+ * to a write is lost, the call fails with {@link UnknownOutcomeException}.
  *
- * <p>Futures fail with a {@link ZetcdException}. {@link #await} waits for one and throws it as it is.
+ * When a call fails, its future completes exceptionally with a {@link ZetcdException}. {@link #await} waits for a
+ * future and throws that exception without wrapping it.
  */
 public final class ZetcdClient implements AutoCloseable {
     final Loop loop;
@@ -35,33 +36,38 @@ public final class ZetcdClient implements AutoCloseable {
         this.timeout = timeout;
     }
 
-    /** Makes a client. */
+    /** Creates a client with the given options. */
     public ZetcdClient(ClientOptions options) {
         this(new Loop(options), options.timeout());
     }
 
-    /** Makes a client for members at {@code tcp://host:port}. */
+    /** Creates a client for the given member endpoints, each in the form {@code tcp://host:port}. */
     public ZetcdClient(String... endpoints) {
         this(new ClientOptions(endpoints));
     }
 
-    /** Returns the same client with another time for its calls. It has the same connection, and the same end. */
+    /**
+     * Returns a view of this client with a different call timeout. The two share a connection, and closing either one
+     * closes both.
+     */
     public ZetcdClient withTimeout(Duration timeout) {
         return new ZetcdClient(loop, ClientOptions.check("timeout", timeout));
     }
 
     /**
-     * Says whether a write whose outcome is unknown is fenced: it has happened before the next read or write of this
-     * client, or it never will. False before the first call, and while a member runs a version before 0.3.0.
+     * Returns whether writes with an unknown outcome are fenced. A fenced write is either applied before this
+     * client's next read or write, or never applied at all. Returns false before the client's first request, and
+     * while a member is running a version older than 0.3.0.
      */
     public boolean hasFence() {
         return loop.hasFence();
     }
 
     /**
-     * Waits for a future of this client. An interrupt cancels the future, and the thread stays interrupted.
+     * Waits for a future returned by this client. If the thread is interrupted, the future is canceled and the
+     * thread's interrupt status is preserved.
      *
-     * @throws ZetcdException the call has failed; {@link UnknownOutcomeException} after an interrupt
+     * @throws ZetcdException if the call fails; an interrupt results in an {@link UnknownOutcomeException}
      */
     public static <T> T await(CompletableFuture<T> future) {
         try {
@@ -79,7 +85,7 @@ public final class ZetcdClient implements AutoCloseable {
         }
     }
 
-    /** Waits for a future, also if the thread is interrupted. */
+    /** Waits for a future, even if the thread is interrupted. */
     static <T> T join(CompletableFuture<T> future) {
         try {
             return future.join();
@@ -92,12 +98,12 @@ public final class ZetcdClient implements AutoCloseable {
         }
     }
 
-    /** Sends any request. If the future is cancelled, a change may have happened all the same. */
+    /** Sends an arbitrary request. A write may take effect even if its future is canceled. */
     public <R extends Response> CompletableFuture<R> call(Request request, Class<R> type) {
         return loop.call(request, type, timeoutNanos());
     }
 
-    /** Sends a request of the client's own: see {@link Loop#ask}. */
+    /** Sends an internal request. See {@link Loop#ask}. */
     <R extends Response> CompletableFuture<R> ask(Request request, Class<R> type) {
         return loop.ask(request, type, timeoutNanos());
     }
@@ -116,7 +122,7 @@ public final class ZetcdClient implements AutoCloseable {
         return call(Requests.get(key), RangeResponse.class);
     }
 
-    /** Reads every key that begins so. */
+    /** Reads all keys with the given prefix. */
     public CompletableFuture<RangeResponse> getPrefix(String prefix) {
         return call(Requests.getPrefix(prefix), RangeResponse.class);
     }
@@ -131,7 +137,7 @@ public final class ZetcdClient implements AutoCloseable {
         return call(Requests.put(key, value), PutResponse.class);
     }
 
-    /** Writes a key that is deleted after a time, unless its lease is kept alive. */
+    /** Writes a key that is deleted when the TTL expires, unless its lease is kept alive. */
     public CompletableFuture<PutTTLResponse> put(Bytes key, Bytes value, Duration ttl) {
         return call(new PutTTLRequest(key, value, Lease.seconds(ttl)), PutTTLResponse.class);
     }
@@ -146,44 +152,50 @@ public final class ZetcdClient implements AutoCloseable {
         return call(Requests.delete(key), DeleteRangeResponse.class);
     }
 
-    /** Deletes every key that begins so. */
+    /** Deletes all keys with the given prefix. */
     public CompletableFuture<DeleteRangeResponse> deletePrefix(String prefix) {
         return call(Requests.deletePrefix(prefix), DeleteRangeResponse.class);
     }
 
-    /** Begins a transaction. */
+    /** Starts building a transaction. */
     public Transaction transaction() {
         return new Transaction(this);
     }
 
-    /** Grants a lease and keeps it alive until it is closed. Choose 10 s at least: a new leader takes 2 s. */
+    /**
+     * Grants a lease and keeps it alive until it is closed. Use a TTL of at least 10 s, because electing a new leader
+     * takes 2 s.
+     */
     public CompletableFuture<Lease> lease(Duration ttl) {
         long begun = System.nanoTime();
         return call(new LeaseGrantRequest(Lease.seconds(ttl)), LeaseGrantResponse.class)
                 .thenApply(granted -> new Lease(this, granted.id(), granted.ttl(), begun));
     }
 
-    /** Watches a key from now on. The future completes once a member has the watch. */
+    /** Watches a key for future changes. The returned future completes once a member has created the watch. */
     public CompletableFuture<Watch> watch(String key) {
         return watch(Requests.watch(key));
     }
 
-    /** Watches every key that begins so, from now on. */
+    /** Watches all keys with the given prefix for future changes. */
     public CompletableFuture<Watch> watchPrefix(String prefix) {
         return watch(Requests.watchPrefix(prefix));
     }
 
-    /** Watches what a request of {@link Requests} says. Its stream id does not count. */
+    /** Starts a watch from a request built with {@link Requests}. The request's stream id is ignored. */
     public CompletableFuture<Watch> watch(WatchCreateRequest request) {
         return loop.watch(request, timeoutNanos(), loop.callbacks).opened;
     }
 
-    /** Observes the leaders of an election, without taking part in it. */
+    /** Observes leadership changes in an election without taking part in it. */
     public Leaders observe(String name) {
         return new Leaders(this, Bytes.of(name));
     }
 
-    /** Ends every call and every watch. What waits fails; the outcome of unanswered changes is unknown. */
+    /**
+     * Closes the client, failing all pending calls and watches. Any writes that are still in flight have an unknown
+     * outcome.
+     */
     @Override
     public void close() {
         loop.close();

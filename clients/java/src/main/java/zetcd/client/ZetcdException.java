@@ -4,8 +4,8 @@ import zetcd.messages.ErrorBody;
 import zetcd.messages.ErrorKind;
 
 /**
- * A call has failed. {@link #mayHaveHappened} says whether it may have changed something all the same,
- * and {@link #canRetry} whether it makes sense to do it again.
+ * Thrown when a call fails. Use {@link #mayHaveHappened} to check whether the call may have taken effect anyway, and
+ * {@link #canRetry} to check whether it is worth retrying.
  */
 public sealed class ZetcdException extends RuntimeException
         permits UnknownOutcomeException, NotConnectedException, WatchCompactedException {
@@ -39,32 +39,32 @@ public sealed class ZetcdException extends RuntimeException
         return new ZetcdException(ErrorKind.DEADLINE_EXCEEDED, 4, Retry.SAFE, detail);
     }
 
-    /** Which error of the protocol it is. */
+    /** Returns the kind of error, as defined by the protocol. */
     public final ErrorKind kind() {
         return kind;
     }
 
-    /** The status code of gRPC that belongs to it. */
+    /** Returns the corresponding gRPC status code. */
     public final int code() {
         return code;
     }
 
-    /** What the member said about sending the same request again. */
+    /** Returns the retry class reported by the member, which indicates whether the request can be resent. */
     public final Retry retry() {
         return retry;
     }
 
-    /** Which field, limit or member it was, for people; may be empty. */
+    /** Returns human-readable details, such as the field, limit or member involved. May be empty. */
     public final String detail() {
         return detail;
     }
 
-    /** Says whether the call may have changed something. Look before you do it again. */
+    /** Returns whether the call may have taken effect. If so, check the current state before retrying. */
     public final boolean mayHaveHappened() {
         return this instanceof UnknownOutcomeException;
     }
 
-    /** Says whether nothing was changed, and the same call may succeed later. */
+    /** Returns true if the call had no effect and may succeed when retried later. */
     public final boolean canRetry() {
         return retry != Retry.NEVER && !mayHaveHappened();
     }

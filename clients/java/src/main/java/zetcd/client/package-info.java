@@ -1,8 +1,9 @@
 /**
- * The client: begin with {@link zetcd.client.ZetcdClient}.
+ * The zetcd client. The main entry point is {@link zetcd.client.ZetcdClient}.
  *
- * <p>How it works: {@code Session} is the protocol without sockets or clock. {@code Loop} is the thread that
- * gives it frames, calls and the time, and {@code Transport} its socket. {@code Calls} and {@code Watches}
- * are what the session has to do, {@code Route} the members, {@code Login} the user.
+ * <p>Internally, {@code Session} implements the protocol without using sockets or a clock. {@code Loop} is the
+ * thread that feeds it frames, calls and the current time, and {@code Transport} manages the socket. {@code Calls}
+ * and {@code Watches} track the session's outstanding work, {@code Route} selects the member to connect to, and
+ * {@code Login} stores the user's credentials.
  */
 package zetcd.client;

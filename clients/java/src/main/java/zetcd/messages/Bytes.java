@@ -3,9 +3,9 @@ package zetcd.messages;
 import java.nio.charset.StandardCharsets;
 import java.util.Arrays;
 
-/** Bytes that do not change: keys and values. They compare as the server compares keys. */
+/** An immutable byte string, used for keys and values. Instances sort in the same order as keys on the server. */
 public final class Bytes implements Comparable<Bytes> {
-    /** No bytes. */
+    /** The empty byte string. */
     public static final Bytes EMPTY = new Bytes(new byte[0]);
 
     private final byte[] content;
@@ -14,17 +14,17 @@ public final class Bytes implements Comparable<Bytes> {
         this.content = content;
     }
 
-    /** Returns the UTF-8 of a text. */
+    /** Returns the UTF-8 encoding of a string. */
     public static Bytes of(String text) {
         return new Bytes(text.getBytes(StandardCharsets.UTF_8));
     }
 
-    /** Returns a copy of an array. */
+    /** Returns a byte string containing a copy of the given array. */
     public static Bytes of(byte... content) {
         return content.length == 0 ? EMPTY : new Bytes(content.clone());
     }
 
-    /** Takes an array that nobody changes. */
+    /** Wraps an array without copying it. The array must not be modified afterward. */
     static Bytes wrap(byte[] content) {
         return new Bytes(content);
     }
@@ -38,24 +38,24 @@ public final class Bytes implements Comparable<Bytes> {
         return content.length;
     }
 
-    /** Says whether there is no byte. */
+    /** Returns whether this byte string is empty. */
     public boolean isEmpty() {
         return content.length == 0;
     }
 
-    /** Returns a copy. */
+    /** Returns a copy of the contents as an array. */
     public byte[] toByteArray() {
         return content.clone();
     }
 
-    /** Returns these bytes with others behind them. */
+    /** Returns the concatenation of this byte string and the given one. */
     public Bytes plus(Bytes more) {
         byte[] joined = Arrays.copyOf(content, content.length + more.content.length);
         System.arraycopy(more.content, 0, joined, content.length, more.content.length);
         return new Bytes(joined);
     }
 
-    /** Returns the end of the range of all keys that begin with these bytes. */
+    /** Returns the range end that selects all keys with this prefix. */
     public Bytes prefixEnd() {
         int length = content.length;
         while (length > 0 && content[length - 1] == (byte) 0xff) {
@@ -84,7 +84,7 @@ public final class Bytes implements Comparable<Bytes> {
         return Arrays.hashCode(content);
     }
 
-    /** Returns the bytes as UTF-8 text; what is none becomes a replacement character. */
+    /** Decodes the bytes as UTF-8, substituting the replacement character for invalid sequences. */
     @Override
     public String toString() {
         return new String(content, StandardCharsets.UTF_8);

@@ -3,17 +3,17 @@ package zetcd.messages;
 import java.nio.ByteBuffer;
 
 /**
- * The header of a frame, and its bytes.
+ * A protocol frame, consisting of its parsed header fields and its raw bytes.
  *
- * @param type one of the constants
- * @param requestId names a request or a stream; without a sign
- * @param deadlineMillis the time that a request has left
- * @param bytes the whole frame
+ * @param type the frame type, which is one of the constants in this class
+ * @param requestId the unsigned id of the request or stream
+ * @param deadlineMillis the time remaining until the request's deadline, in milliseconds
+ * @param bytes the entire encoded frame
  */
 public record Frame(int type, long requestId, long deadlineMillis, byte[] bytes) {
-    /** Types of frames. */
+    /** Frame types. */
     public static final int HELLO = 1, WELCOME = 2, REQ = 3, RES = 4, PARTIAL = 5, ERR = 6, CANCEL = 7;
-    /** More types of frames. */
+    /** Additional frame types. */
     public static final int WATCH = 8, CREDIT = 9, PING = 10, PONG = 11, GOAWAY = 12;
 
     private static final int HEADER_BYTES = 16;
@@ -21,12 +21,12 @@ public record Frame(int type, long requestId, long deadlineMillis, byte[] bytes)
     private static final byte MAJOR = 1;
     private static final byte[] NOTHING = {};
 
-    /** Returns the bytes of a frame without a body. */
+    /** Encodes a frame that has no body. */
     public static byte[] encode(int type, long requestId) {
         return encode(type, requestId, 0, NOTHING);
     }
 
-    /** Returns the bytes of a frame. */
+    /** Encodes a frame. */
     public static byte[] encode(int type, long requestId, long deadlineMillis, byte[] body) {
         return ByteBuffer.allocate(HEADER_BYTES + body.length)
                 .put(MAGIC)
@@ -40,9 +40,9 @@ public record Frame(int type, long requestId, long deadlineMillis, byte[] bytes)
     }
 
     /**
-     * Reads the header of a frame.
+     * Parses a frame's header.
      *
-     * @throws MalformedException it is no frame of this protocol
+     * @throws MalformedException if the bytes are not a valid protocol frame
      */
     public static Frame decode(byte[] bytes) {
         if (bytes.length < HEADER_BYTES || bytes[0] != MAGIC || bytes[1] != MAJOR) {
@@ -58,9 +58,9 @@ public record Frame(int type, long requestId, long deadlineMillis, byte[] bytes)
     }
 
     /**
-     * Reads the body.
+     * Decodes the frame body.
      *
-     * @throws MalformedException it is no such message
+     * @throws MalformedException if the body is not a valid message of the given type
      */
     public <T extends Message> T body(Class<T> family) {
         Unpacker in = new Unpacker(bytes, HEADER_BYTES);

@@ -1,10 +1,10 @@
 package zetcd.messages;
 
-/** Bytes are not what the protocol says that they must be. */
+/** Thrown when received data does not conform to the protocol. */
 public final class MalformedException extends RuntimeException {
     private static final long serialVersionUID = 1;
 
-    /** Says what is wrong. */
+    /** Creates an exception with a message that describes the problem. */
     public MalformedException(String message) {
         super(message);
     }

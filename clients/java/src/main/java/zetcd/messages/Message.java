@@ -1,11 +1,11 @@
 package zetcd.messages;
 
-/** Something that can be written in MessagePack. */
+/** A message that can be encoded as MessagePack. */
 public interface Message {
-    /** Writes all fields, in the shortest form. */
+    /** Writes all fields using the shortest encoding. */
     void write(Packer out);
 
-    /** Returns the message as the body of a frame. */
+    /** Encodes the message as a frame body. */
     default byte[] toBytes() {
         Packer out = new Packer();
         write(out);

@@ -2,15 +2,17 @@ package zetcd.messages;
 
 import java.util.Objects;
 
-/** What a {@link Compare} compares with: bytes for a value, a number for everything else. */
+/**
+ * The right-hand side of a {@link Compare}. It is a byte string when comparing a key's value, and a number otherwise.
+ */
 public sealed interface Operand {
     /** The number zero. */
     Operand ZERO = new Number(0);
 
     /**
-     * A number.
+     * A numeric operand.
      *
-     * @param number a revision, a version or a lease
+     * @param number a revision, version or lease id
      */
     record Number(long number) implements Operand {
         @Override
@@ -20,12 +22,12 @@ public sealed interface Operand {
     }
 
     /**
-     * A value.
+     * A byte string operand, for comparison with a key's value.
      *
-     * @param value the bytes
+     * @param value the bytes to compare against
      */
     record Value(Bytes value) implements Operand {
-        /** Refuses null. */
+        /** Checks that the value is not null. */
         public Value {
             Objects.requireNonNull(value, "value");
         }
@@ -36,10 +38,10 @@ public sealed interface Operand {
         }
     }
 
-    /** Writes it. */
+    /** Encodes this operand. */
     void write(Packer out);
 
-    /** Reads either. */
+    /** Decodes an operand of either kind. */
     static Operand read(Unpacker in) {
         return in.isBytes() ? new Value(in.bytes()) : new Number(in.integer());
     }

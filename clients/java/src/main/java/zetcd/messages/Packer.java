@@ -5,15 +5,15 @@ import java.util.Arrays;
 import java.util.List;
 import java.util.function.Consumer;
 
-/** Writes MessagePack, each number and length in its shortest form. */
+/** A MessagePack encoder that uses the shortest encoding for every integer and length. */
 public final class Packer {
     private byte[] buffer = new byte[64];
     private int size;
 
-    /** Starts empty. */
+    /** Creates an encoder with an empty buffer. */
     public Packer() {}
 
-    /** Returns what was written. */
+    /** Returns the bytes written so far. */
     public byte[] toBytes() {
         return Arrays.copyOf(buffer, size);
     }
@@ -34,7 +34,7 @@ public final class Packer {
         }
     }
 
-    /** Writes a number of 64 bits without a sign. */
+    /** Writes an unsigned 64-bit integer. */
     void unsigned(long value) {
         if (value >= 0 && value < 128) {
             fixed(value, 1);
@@ -73,7 +73,7 @@ public final class Packer {
         values.forEach(writer);
     }
 
-    /** Writes a length; the form with one byte may be missing. */
+    /** Writes a length header. Not every type supports a one-byte length. */
     private void header(int length, int fix, int fixMax, int oneByte, int twoBytes) {
         if (length <= fixMax) {
             fixed(fix | length, 1);

@@ -10,31 +10,31 @@ import java.util.List;
 import java.util.function.Supplier;
 
 /**
- * Reads MessagePack that may be wrong. A length is believed only as far as there are bytes, and a depth
- * only as far as the stack goes. Everything wrong is a {@link MalformedException}.
+ * A MessagePack decoder for untrusted input. Lengths are checked against the remaining bytes, and the nesting depth
+ * is limited to prevent a stack overflow. Any invalid input causes a {@link MalformedException}.
  */
 public final class Unpacker {
-    /** Transactions nest up to 32 levels, and each level takes two arrays. */
+    /** Transactions can be nested up to 32 levels deep, and each level uses two arrays. */
     private static final int DEPTH_MAX = 200;
 
     private final byte[] buffer;
     private int position;
     private int depth;
 
-    /** Reads from a position on. */
+    /** Creates a decoder that starts reading at the given position. */
     public Unpacker(byte[] buffer, int position) {
         this.buffer = buffer;
         this.position = position;
     }
 
-    /** Checks that everything was read. */
+    /** Checks that all input has been consumed. */
     public void end() {
         if (position != buffer.length) {
             throw new MalformedException((buffer.length - position) + " bytes follow a message");
         }
     }
 
-    /** Begins a message without a tag; returns the number of its elements. */
+    /** Starts reading an untagged message, and returns its element count. */
     int message(String name, int required) {
         if (++depth > DEPTH_MAX) {
             throw new MalformedException("messages are nested too deep");
@@ -46,7 +46,7 @@ public final class Unpacker {
         return size;
     }
 
-    /** Begins a message with a tag. */
+    /** Starts reading a tagged message. */
     int message(String name, int required, int tag) {
         int size = message(name, required);
         if (integer() != tag) {
@@ -55,7 +55,7 @@ public final class Unpacker {
         return size;
     }
 
-    /** Ends a message; passes over fields of a later version. */
+    /** Finishes reading a message, skipping any fields that were added in a later version. */
     void endMessage(int size, int known) {
         for (long left = (long) size - known; left > 0; left--) {
             left += skip();
@@ -63,7 +63,7 @@ public final class Unpacker {
         depth--;
     }
 
-    /** Returns the tag of the message that begins here, without reading it. */
+    /** Returns the tag of the next message without consuming any input. */
     public int peekTag() {
         int begin = position;
         if (array() == 0) {
@@ -87,7 +87,7 @@ public final class Unpacker {
         return small(head, begin, "an integer");
     }
 
-    /** Reads a number of 64 bits without a sign. */
+    /** Reads an unsigned 64-bit integer. */
     long unsigned() {
         int begin = position;
         int head = head();
@@ -98,7 +98,7 @@ public final class Unpacker {
         return value;
     }
 
-    /** Reads the rest of a number that is in its first byte, or signed. */
+    /** Decodes a fixint or a signed integer whose first byte has already been read. */
     private long small(int head, int begin, String wanted) {
         if (head < 0x80 || head >= 0xe0) {
             return (byte) head;
@@ -175,14 +175,16 @@ public final class Unpacker {
         } else {
             throw wrong("an array", begin);
         }
-        // Each element takes a byte at least.
+        // Each element occupies at least one byte.
         if (size > buffer.length - position) {
             throw wrong("an array that is all there", begin);
         }
         return (int) size;
     }
 
-    /** Passes over one value of any type, but not over its elements; returns how many it has. */
+    /**
+     * Skips one value of any type. For an array or map, skips only the header and returns the number of nested values.
+     */
     private long skip() {
         int begin = position;
         int head = head();
@@ -211,7 +213,7 @@ public final class Unpacker {
         return 0;
     }
 
-    /** Reads the length behind one of three neighbouring heads: in 1, 2 or 4 bytes. */
+    /** Reads a length of 1, 2 or 4 bytes, depending on which of three consecutive type markers precedes it. */
     private int length(int head, int first, String wanted, int begin) {
         if (head < first || head > first + 2) {
             throw wrong(wanted, begin);

@@ -1,6 +1,6 @@
 /**
- * The messages of the native protocol, and how they become bytes.
+ * The native protocol's messages and their wire encoding.
  *
- * <p>Most types here are made from {@code protocol/schema.json}. All are immutable.
+ * <p>Most types in this package are generated from {@code protocol/schema.json}. All message types are immutable.
  */
 package zetcd.messages;

@@ -28,7 +28,10 @@ import zetcd.messages.PutResponse;
 import zetcd.messages.RangeResponse;
 import zetcd.messages.TxnResponse;
 
-/** Runs against real members: {@code mvn test -Dzetcd.endpoints=tcp://127.0.0.1:2382}. It writes below java-test/. */
+/**
+ * Integration tests against a real cluster. They write keys under java-test/. Run them with {@code mvn test
+ * -Dzetcd.endpoints=tcp://127.0.0.1:2382}.
+ */
 @EnabledIfSystemProperty(named = "zetcd.endpoints", matches = ".+")
 @Timeout(60)
 @SuppressWarnings("try") // Some tests close early what would be closed later.
@@ -109,7 +112,7 @@ class ClusterTest {
             first.close();
             assertTrue(await(waiting) > token);
             assertTrue(second.isHeld());
-            // The end of the lease ends the lock, and who waits for one with it hears of it.
+            // Closing a lease releases its lock and wakes the contender that is waiting for it.
             CompletableFuture<Long> third = one.lock(PREFIX + "lock").acquire();
             two.close();
             assertTrue(await(third) > 0);
@@ -150,7 +153,7 @@ class ClusterTest {
             isStuck.set(true);
             lease.lock(PREFIX + "lock").acquire();
             assertEquals(EventType.PUT, watch.iterator().next().type());
-            // A key that was written later, with the same TTL, expires first.
+            // Because the lease is being renewed, a key that is written later with the same TTL expires first.
             await(client.put(Bytes.of(PREFIX + "clock"), Bytes.EMPTY, lease.ttl()));
             watch.iterator().next();
             assertEquals(PREFIX + "clock", watch.iterator().next().kv().key().toString());

@@ -12,9 +12,9 @@ import zetcd.messages.Frame;
 import zetcd.messages.Message;
 import zetcd.messages.Welcome;
 
-/** A member that does what a test says. It answers HELLO and PING by itself. */
+/** A fake member that is scripted by a test. It responds to HELLO and PING automatically. */
 final class Gateway implements AutoCloseable {
-    /** Takes a frame of the client, and may answer it. */
+    /** Handles a frame from the client and optionally responds to it. */
     interface Script {
         void take(Frame frame, Consumer<byte[]> answer);
     }
@@ -22,7 +22,7 @@ final class Gateway implements AutoCloseable {
     private static final Welcome WELCOME =
             new Welcome(0, List.of(), 1, 1, "test", 1, "0", 1 << 20, 128, 4096, 2000, 6000);
 
-    /** Of the sessions that begin from now on. */
+    /** The fence secret to use for new sessions. */
     volatile Bytes fenceSecret = Bytes.EMPTY;
 
     private final ZContext context = new ZContext();

@@ -41,7 +41,7 @@ import zetcd.messages.RangeResponse;
 import zetcd.messages.Request;
 import zetcd.messages.ResponseHeader;
 
-/** What the dialogues of the protocol do not show. */
+/** Tests client behavior that the protocol's conformance dialogues do not cover. */
 @Timeout(60)
 class ZetcdClientTest {
     private static final ResponseHeader HEADER = new ResponseHeader(7, 1);
@@ -89,7 +89,7 @@ class ZetcdClientTest {
         }
     }
 
-    /** This is what {@code orTimeout} does when the time is over. */
+    /** Simulates a timeout by completing the future in the same way as {@code orTimeout}. */
     @Test
     void aWriteThatItsCallerGivesUpIsFencedBeforeTheNextRead() throws Exception {
         BlockingQueue<Frame> frames = new LinkedBlockingQueue<>();
@@ -132,7 +132,10 @@ class ZetcdClientTest {
         }
     }
 
-    /** JeroMQ does not read from some of them. No timer of the session would end such a connection here. */
+    /**
+     * JeroMQ fails to read from some new connections. The timeouts in this test are long enough that no session timer
+     * would close a stalled connection.
+     */
     @Test
     @Timeout(400)
     void everyNewConnectionIsServed() throws Exception {
@@ -276,7 +279,7 @@ class ZetcdClientTest {
         }
     }
 
-    /** What is not even ZeroMQ costs the connection, and the next member serves. */
+    /** If a server sends invalid ZeroMQ data, the client disconnects and uses the next member. */
     @Test
     void peersThatSpeakNonsenseAreLeft() throws Exception {
         byte[] greeting = new byte[64];

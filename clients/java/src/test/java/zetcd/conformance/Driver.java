@@ -33,23 +33,23 @@ import zetcd.messages.RangeResponse;
 import zetcd.messages.WatchCreateRequest;
 import zetcd.tool.Json;
 
-/** Takes the commands of protocol/conformance from standard input, and answers on standard output. */
+/** Reads protocol/conformance commands from standard input and writes the results to standard output. */
 public final class Driver {
     private static final PrintStream OUT = new PrintStream(System.out, true, StandardCharsets.UTF_8);
-    /** Runs the commands that block. */
+    /** Runs blocking commands. */
     private static final Executor THREADS = Executors.newCachedThreadPool();
 
     private final ZetcdClient client;
     private volatile Watch watch;
     private CompletableFuture<Lease> lease;
-    /** By handle, the last one that was acquired. */
+    /** The most recently acquired lock for each handle. */
     private final Map<Object, Lock> locks = new ConcurrentHashMap<>();
 
     private Driver(ZetcdClient client) {
         this.client = client;
     }
 
-    /** Runs until the input ends. */
+    /** Processes commands until the end of the input. */
     public static void main(String[] arguments) throws IOException {
         BufferedReader input = new BufferedReader(new InputStreamReader(System.in, StandardCharsets.UTF_8));
         Driver driver = null;

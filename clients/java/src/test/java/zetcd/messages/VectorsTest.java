@@ -18,7 +18,7 @@ import org.junit.jupiter.api.Test;
 import org.junit.jupiter.api.TestFactory;
 import zetcd.tool.Json;
 
-/** The vectors of the protocol: every frame is read as it says there, and written again to the same bytes. */
+/** Checks that every frame in the protocol's test vectors decodes as specified and re-encodes to the same bytes. */
 class VectorsTest {
     private static final int HEADER_BYTES = 16;
 
@@ -93,7 +93,10 @@ class VectorsTest {
         }
     }
 
-    /** What a server refuses is no danger for a reader: it is read, or refused as malformed. */
+    /**
+     * Frames that a server rejects must not crash the decoder. Each one must either be decoded or be rejected as
+     * malformed.
+     */
     @TestFactory
     Stream<DynamicTest> refusals() throws IOException {
         return vectors("server.json")
@@ -114,7 +117,7 @@ class VectorsTest {
         }
     }
 
-    /** Whatever breaks off is refused, wherever it does. */
+    /** A truncated message is rejected no matter where it is cut off. */
     @Test
     void truncated() throws IOException {
         vectors("codec.json").filter(each -> each.get("message") != null).forEach(each -> {
@@ -126,7 +129,7 @@ class VectorsTest {
         });
     }
 
-    /** A frame of a million nested arrays neither ends the stack nor takes long. */
+    /** A frame with a million nested arrays is rejected quickly and without overflowing the stack. */
     @Test
     void nestedTooDeep() {
         byte[] bytes = new byte[1_000_000];
@@ -134,7 +137,7 @@ class VectorsTest {
         byte[] header = Frame.encode(Frame.RES, 1);
         System.arraycopy(header, 0, bytes, 0, header.length);
         assertThrows(MalformedException.class, () -> Frame.decode(bytes).body(Message.class));
-        // The same in a field that this version does not know.
+        // Repeat the check with the nested arrays inside an unknown field.
         byte[] put = new PutRequest(Bytes.of("a")).toBytes();
         System.arraycopy(put, 0, bytes, header.length, put.length);
         bytes[header.length] = (byte) 0x9f;

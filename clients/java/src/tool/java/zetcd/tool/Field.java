@@ -3,7 +3,7 @@ package zetcd.tool;
 import java.util.List;
 import java.util.Map;
 
-/** A field of a message, in the words of Java. */
+/** Maps a message field in the schema to its Java representation. */
 record Field(Map<String, Object> described) {
     private static final Map<String, String> SIMPLE =
             Map.of("int", "long", "uint", "long", "bool", "boolean", "str", "String", "bin", "Bytes");
@@ -19,7 +19,7 @@ record Field(Map<String, Object> described) {
         return isNullable() ? about + " May be null." : about;
     }
 
-    /** {@code range_end} → {@code rangeEnd}. */
+    /** Returns the name in camel case. For example, {@code range_end} becomes {@code rangeEnd}. */
     String javaName() {
         String capital = capitalName();
         return Character.toLowerCase(capital.charAt(0)) + capital.substring(1);
@@ -50,7 +50,7 @@ record Field(Map<String, Object> described) {
         };
     }
 
-    /** Names the sealed interface of a choice. */
+    /** Returns the name of the sealed interface that represents a union type. */
     private static String union(Object options) {
         Object first = Generate.list(options).get(0);
         if (first instanceof String) {
@@ -114,7 +114,7 @@ record Field(Map<String, Object> described) {
         };
     }
 
-    /** The line that reads it; a field that the sender left out has its default. */
+    /** Returns the line of code that decodes this field, using the default value if the sender omitted it. */
     String read(int position) {
         String read = read(described.get("type"));
         String value = isOptional() ? "size > %d ? %s : %s".formatted(position, read, javaDefault()) : read;

@@ -11,10 +11,10 @@ import java.util.TreeMap;
 import java.util.stream.Collectors;
 
 /**
- * Makes the Java types of the package {@code zetcd.messages} from {@code protocol/schema.json}.
+ * Generates the Java types in the {@code zetcd.messages} package from {@code protocol/schema.json}.
  *
- * <p>A message becomes a record, an enumeration an enum. The messages that a frame or a field may hold
- * share a sealed interface.
+ * <p>Each message becomes a record, and each enumeration becomes an enum. Messages that can appear in the same frame
+ * type or field implement a common sealed interface.
  */
 public final class Generate {
     private static final String REQUEST = "Request";
@@ -24,7 +24,7 @@ public final class Generate {
 
     private final Path folder;
     private final Map<String, Object> schema;
-    /** Message → the sealed interfaces that it belongs to. */
+    /** Maps each message name to the sealed interfaces that the message implements. */
     private final Map<String, List<String>> families = new TreeMap<>();
 
     private Generate(Path folder, Map<String, Object> schema) {
@@ -32,7 +32,7 @@ public final class Generate {
         this.schema = schema;
     }
 
-    /** Takes the path of the schema and the folder for sources. */
+    /** Runs the generator. The arguments are the schema path and the output directory. */
     public static void main(String[] arguments) throws IOException {
         Object schema = Json.parse(Files.readString(Path.of(arguments[0])));
         Path folder = Path.of(arguments[1], "zetcd", "messages");
@@ -59,7 +59,7 @@ public final class Generate {
     }
 
     private static final String HEADER = """
-                /** Where the store stood. */
+                /** Returns the response header, which includes the store's revision. */
                 ResponseHeader header();
             """;
 
@@ -71,7 +71,7 @@ public final class Generate {
                 .orElseThrow();
     }
 
-    /** Names the messages that an array of {@code one_of} may hold. */
+    /** Returns the names of the message types that are allowed in a {@code one_of} array field. */
     private List<String> options(String message, String field) {
         Map<String, Object> described = object(object(schema.get("messages")).get(message));
         for (Object each : list(described.get("fields"))) {
@@ -145,7 +145,7 @@ public final class Generate {
         return """
                 package zetcd.messages;
 
-                /** The errors of the protocol, by their number. */
+                /** The errors defined by the protocol, each identified by a number. */
                 public enum ErrorKind {
                 %s    /** An error that this version does not know. */
                     UNRECOGNIZED(0, "");
@@ -158,17 +158,17 @@ public final class Generate {
                         this.text = text;
                     }
 
-                    /** The number in the catalogue of the protocol. */
+                    /** Returns the error's number in the protocol's error catalog. */
                     public int number() {
                         return number;
                     }
 
-                    /** The text as etcd has it. */
+                    /** Returns the error message. It matches etcd's message if etcd has an equivalent error. */
                     public String text() {
                         return text;
                     }
 
-                    /** Finds an error by its number, then by its text. */
+                    /** Looks up an error by number, falling back to its message text. */
                     public static ErrorKind of(long number, String text) {
                         for (ErrorKind each : values()) {
                             if (each.number == number && number != 0) {
@@ -194,14 +194,14 @@ public final class Generate {
         return """
                 package zetcd.messages;
 
-                /** Reads messages whose tag says what they are. */
+                /** Decodes tagged messages, using the tag to determine their type. */
                 public final class Messages {
                     private Messages() {}
 
                     /**
-                     * Reads a message of a family.
+                     * Decodes a message of the given type or one of its subtypes.
                      *
-                     * @throws MalformedException it is none, or another one
+                     * @throws MalformedException if the message is invalid or has a different type
                      */
                     public static <T extends Message> T read(Unpacker in, Class<T> family) {
                         int tag = in.peekTag();
@@ -226,11 +226,11 @@ public final class Generate {
         return """
                 package zetcd.messages;
 
-                /** Knows which requests change nothing if they are sent twice. */
+                /** Identifies idempotent requests. */
                 public final class Repeatable {
                     private Repeatable() {}
 
-                    /** Says whether a request may always be sent again. */
+                    /** Returns whether a request is always safe to resend. */
                     public static boolean isRepeatable(Request request) {
                         return %s;
                     }
@@ -240,18 +240,20 @@ public final class Generate {
 
     private void write(String name, String text) throws IOException {
         Path path = folder.resolve(name + ".java");
-        // An unchanged file keeps its time, so that nothing is compiled again for it.
+        // Skip unchanged files to preserve their modification times and avoid recompiling them.
         if (!Files.exists(path) || !Files.readString(path).equals(text)) {
             Files.writeString(path, text);
         }
     }
 
-    /** {@code LeaseTTLTooLarge} → {@code LEASE_TTL_TOO_LARGE}. */
+    /**
+     * Converts a name to upper snake case. For example, {@code LeaseTTLTooLarge} becomes {@code LEASE_TTL_TOO_LARGE}.
+     */
     private static String constant(String name) {
         return name.replaceAll("(?<=[a-z])(?=[A-Z])|(?<=[A-Z])(?=[A-Z][a-z])", "_").toUpperCase(Locale.ROOT);
     }
 
-    /** Turns the Markdown of the schema into Javadoc. */
+    /** Converts a Markdown description from the schema to Javadoc. */
     static String javadoc(String about) {
         String plain = about.replaceAll("\\[([^\\]]*)\\]\\(#[^)]*\\)", "$1")
                 .replace("&", "&amp;")

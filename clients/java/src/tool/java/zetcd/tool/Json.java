@@ -6,9 +6,11 @@ import java.util.List;
 import java.util.Map;
 
 /**
- * Reads and writes JSON for the generator, the tests and the driver; it is no part of the library.
+ * Reads and writes JSON for the generator, the tests and the conformance driver. This class is not part of the
+ * library.
  *
- * <p>Objects are {@link Map}s, arrays {@link List}s, integers {@link Long}s, and null is null.
+ * <p>JSON objects are represented as {@link Map}, arrays as {@link List}, integers as {@link Long}, and null as a
+ * null reference.
  */
 public final class Json {
     private final String text;
@@ -19,9 +21,9 @@ public final class Json {
     }
 
     /**
-     * Reads one value.
+     * Parses a single JSON value.
      *
-     * @throws IllegalArgumentException the text is not JSON
+     * @throws IllegalArgumentException if the text is not valid JSON
      */
     public static Object parse(String text) {
         Json json = new Json(text);
@@ -33,7 +35,7 @@ public final class Json {
         return value;
     }
 
-    /** Writes a value on one line. */
+    /** Serializes a value as a single line of JSON. */
     public static String write(Object value) {
         StringBuilder out = new StringBuilder();
         write(value, out);

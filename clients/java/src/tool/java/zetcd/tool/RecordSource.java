@@ -5,7 +5,7 @@ import java.util.Map;
 import java.util.stream.Collectors;
 import java.util.stream.IntStream;
 
-/** The source of one message: a record that writes and reads itself. */
+/** Generates the source code for one message type, as a record with encoding and decoding methods. */
 final class RecordSource {
     private final String name;
     private final Long tag;
@@ -60,11 +60,11 @@ final class RecordSource {
         return fields.stream().map(Field::javaName).collect(Collectors.joining(", "));
     }
 
-    /** The constructor that refuses null and keeps lists from changing. */
+    /** Generates the constructor that rejects null arguments and makes lists immutable. */
     private String checks() {
         String lines = fields.stream().map(Field::check).collect(Collectors.joining());
         return lines.isEmpty() ? "" : """
-                    /** Refuses null where a value must be. */
+                    /** Checks that all non-nullable fields have a value. */
                     public %s {
                 %s    }
 
@@ -80,7 +80,7 @@ final class RecordSource {
                 .map(each -> each.isOptional() ? each.javaDefault() : each.javaName())
                 .collect(Collectors.joining(", "));
         return """
-                    /** Leaves everything at its default that has one. */
+                    /** Creates a message with default values for all optional fields. */
                     public %s(%s) {
                         this(%s);
                     }
@@ -91,7 +91,7 @@ final class RecordSource {
     private String withers() {
         return fields.stream()
                 .map(each -> """
-                            /** Returns a copy with another {@link #%1$s}. */
+                            /** Returns a copy with {@link #%1$s} set to the given value. */
                             public %2$s with%3$s(%4$s %1$s) {
                                 return new %2$s(%5$s);
                             }
